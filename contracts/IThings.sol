@@ -72,11 +72,19 @@ interface IThings {
     /// its digest.
     struct Message { bytes32 thing; uint64 sequence; uint64 observedAtMs; bytes32 mappingId; bytes payload; bytes signature; }
 
+    /// @param fleet zero: the thing is no instance of a fleet
+    /// @param values of the fleet's variables; none if the instance is retired
+    struct Instance { bytes32 fleet; string[] values; }
+
     /// @notice A gateway vouches for a message that its thing did not sign, or for its answer to a request. It counts if `voucher`
     /// is not None; else more gateways must say the same.
     event Vouched(bytes32 indexed thing, bytes32 indexed payloadHash, address indexed gateway, Voucher voucher, uint64 sequence);
     event VoucherSet(bytes32 indexed thing, Voucher least);
     event ThingRegistered(bytes32 indexed thing, address indexed owner, string id, uint64 generation);
+    /// @notice Follows ThingRegistered for a new instance; alone, the instance's values have changed.
+    event Enrolled(bytes32 indexed thing, bytes32 indexed fleet);
+    event AdmissionSet(bytes32 indexed fleet, uint32 places, string prefix);
+    event PresenceChanged(bytes32 indexed thing, bool offline);
     event ThingUpdated(bytes32 indexed thing, bytes32 descriptionHash);
     event ThingTransferred(bytes32 indexed thing, address indexed owner);
     event KeyRotated(bytes32 indexed thing, KeyType keyType, bytes key);
@@ -137,6 +145,21 @@ interface IThings {
     function gatewaysOf(bytes32 thing) external view returns (address[] memory);
     function grantOf(bytes32 thing, address consumer) external view returns (uint8 operations, uint64 expiry);
 
+    /// @notice Registers a Thing Model. Its instances are things with its owner, gateways, voucher and grants, which are set with the
+    /// functions above. Retiring a fleet retires its instances.
+    /// @param id with placeholders, from which the instances get theirs: urn:example:sensor:{{EUI}}
+    /// @return fleet keccak256(abi.encode(msg.sender, id))
+    function registerFleet(string calldata id, bytes calldata model) external returns (bytes32 fleet);
+    /// @notice The owner adds instances, or changes their values. The fleet's gateways add new ones as far as setAdmission lets them.
+    /// @param instances for each the values of the placeholders of id and model, sorted by the placeholders' names
+    /// @return things keccak256(abi.encode(fleet, id)) of each; zero for those that a gateway did not get in
+    function enroll(bytes32 fleet, string[][] calldata instances) external returns (bytes32[] memory things);
+    /// @notice Lets the gateways enroll `places` more devices whose ids begin with `prefix`. More than two thirds of them must ask for
+    /// a device, unless the fleet's voucher is Gateway.
+    function setAdmission(bytes32 fleet, uint32 places, string calldata prefix) external;
+    function admissionOf(bytes32 fleet) external view returns (uint32 places, string memory prefix);
+    function instancesOf(bytes32[] calldata things) external view returns (Instance[] memory);
+
     /// @return value what the request costs at most
     function quote(Request calldata request_) external view returns (uint256 value);
     /// @notice Sets `quote` aside, from the value sent and the caller's balance here. The rest can be withdrawn.
@@ -161,6 +184,8 @@ interface IThings {
     /// @return codes 0 for what was accepted. 1: unknown thing; 2: sequence seen before; 3: observed in the future;
     /// 4: wrong signature; 5: the mapping refuses the payload; 6: too long
     function publishBatch(Message[] calldata messages) external returns (uint16[] memory codes);
+    /// @notice Whether the thing's last message was a notice of death, one with the mappingId 1. Its latest values are stale then.
+    function isOffline(bytes32 thing) external view returns (bool);
     function isPublished(bytes32 thing, uint64 sequence) external view returns (bool);
     /// @notice The same of many messages, at most a batch: message i is of things[i], with sequences[i]. False for unknown things.
     function arePublished(bytes32[] calldata things, uint64[] calldata sequences) external view returns (bool[] memory);

@@ -58,7 +58,7 @@ cargo cyclonedx --version > /dev/null 2>&1 || cargo install --quiet --locked --d
 mkdir "$work/source"
 git archive HEAD | tar --extract --directory "$work/source"
 (cd "$work/source" && cargo cyclonedx --quiet --manifest-path node/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
-cp "$work/source/node/bom.json" "$out/$name.cdx.json"
+sed "s|$work/source|/pervade|g" "$work/source/node/bom.json" > "$out/$name.cdx.json"
 
 (cd "$out" && sha256sum -- * > "$work/sums" && mv "$work/sums" SHA256SUMS)
 ls -l "$out"

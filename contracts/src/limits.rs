@@ -13,6 +13,12 @@ pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
 pub const DESCRIPTION_DEPTH_MAX: usize = 32;
 /// A thing's id, bytes: URIs are far shorter.
 pub const THING_ID_BYTES_MAX: usize = 256;
+/// Variables of a fleet.
+pub const FLEET_VARIABLES_MAX: usize = 8;
+/// The value of a fleet's variable, bytes: a UUID has 36.
+pub const FLEET_VALUE_BYTES_MAX: usize = 64;
+/// Instances of one `enroll`: with the longest values they fit a transaction's gas.
+pub const ENROLL_INSTANCES_MAX: usize = 96;
 /// A thing's key, bytes: an uncompressed point (SEC 1).
 pub const THING_KEY_BYTES_MAX: usize = 65;
 /// A signature of a thing or gateway, bytes: a COSE_Sign1 fits.

@@ -13,8 +13,8 @@ mod meter;
 mod stream;
 
 use crate::{
-    bindings::{Answer, Exchange, Reach},
     error::{Failure, FailureCode},
+    exchange::{Answer, Exchange, Reach},
     limits,
     policy::Admitted,
     subscription::{

@@ -3,6 +3,7 @@ use crate::{
     Input, Operation, Thing, amqp, coap,
     config::GatewayConfig,
     error::{Failure, FailureCode, GatewayError},
+    exchange::{Answer, Exchange, Reach},
     http,
     ipfs::{self, Content},
     mqtt,
@@ -10,76 +11,10 @@ use crate::{
     subscription::{Line, Subscription},
     target::{Scheme, Target},
     template::expand,
-    thing::Form,
     tls::Tls,
 };
 use alloy_primitives::{hex, keccak256};
-use bytes::Bytes;
-use serde_json::{Map, Value};
 use std::{net::SocketAddr, sync::Arc};
-
-/// Name of the member that carries the idempotency key in a JSON object.
-const KEY_MEMBER: &str = "idempotencyKey";
-
-/// What came back from a thing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
-    /// Its media type, if the protocol says one.
-    pub content_type: Option<String>,
-    /// Its bytes, at most [`crate::limits::ANSWER_BYTES_MAX`].
-    pub body: Bytes,
-    /// A broker has kept it since the thing said so, at any time before.
-    pub is_retained: bool,
-}
-
-/// One operation over one form, ready to be sent.
-#[derive(Debug, Clone)]
-pub(crate) struct Exchange {
-    pub(crate) operation: Operation,
-    pub(crate) form: Form,
-    pub(crate) body: Option<Vec<u8>>,
-    /// Names the command, the same in every attempt.
-    pub(crate) key: [u8; 32],
-}
-
-impl Exchange {
-    /// A command's body where the protocol has no place for an idempotency key: a JSON object gets a member more, an action
-    /// without input becomes one. Other bodies cannot carry the key.
-    pub(crate) fn body_with_key(&self) -> Option<Vec<u8>> {
-        let json = self.form.content_type.contains("json");
-        let members = match &self.body {
-            None if json && self.operation == Operation::InvokeAction => Some(Map::new()),
-            None => None,
-            Some(body) if json => serde_json::from_slice::<Map<String, Value>>(body).ok(),
-            Some(_) => None,
-        };
-        match members {
-            Some(mut members) => {
-                members.insert(KEY_MEMBER.to_owned(), self.key_text().into());
-                Some(Value::Object(members).to_string().into_bytes())
-            }
-            None => self.body.clone(),
-        }
-    }
-
-    /// Whether an answer in JSON names this exchange.
-    pub(crate) fn is_named_in(&self, answer: &[u8]) -> bool {
-        let answer = serde_json::from_slice::<Map<String, Value>>(answer).ok();
-        let named = answer.and_then(|members| members.get(KEY_MEMBER).and_then(Value::as_str).map(str::to_owned));
-        named.is_some_and(|named| named.eq_ignore_ascii_case(&self.key_text()))
-    }
-
-    /// The idempotency key, hexadecimal.
-    pub(crate) fn key_text(&self) -> String {
-        hex::encode(self.key)
-    }
-}
-
-/// What every binding needs to reach a thing.
-pub(crate) struct Reach {
-    pub(crate) policy: Policy,
-    pub(crate) tls: Tls,
-}
 
 /// The protocols that a gateway speaks, under its operator's policy.
 #[derive(Clone)]
@@ -157,13 +92,13 @@ impl Bindings {
 
     /// Follows a property ([`Operation::ObserveProperty`]) or an event ([`Operation::SubscribeEvent`]), over the first form that
     /// this gateway speaks and its operator allows: MQTT with a persistent session, AMQP with a durable queue, CoAP by
-    /// observation. [`Thing::followed`] lists what a description offers.
+    /// observation, HTTP by long polling. [`Thing::followed`] lists what a description offers.
     ///
     /// `gateway` names this gateway, the same after every restart (its account's address): the broker keeps messages under that
     /// name while the gateway is away. Two gateways with one name steal each other's messages.
     ///
     /// Nothing is acknowledged to the broker or the thing before [`crate::Receipt::accept`]; a dropped receipt gives its message
-    /// back. Every message comes at least once, also across restarts of gateway and broker. A connection that is lost, or
+    /// back. Every message that a broker keeps comes at least once, also across restarts. A connection that is lost, or
     /// not to be had, is a failure in the stream, and is built anew (by policy anew: names are resolved again).
     ///
     /// ```ignore
@@ -228,7 +163,7 @@ impl Reach {
             Scheme::Mqtt | Scheme::Mqtts => Box::pin(mqtt::follow(self, &admitted, &exchange, session, line)).await,
             Scheme::Amqp | Scheme::Amqps => Box::pin(amqp::follow(self, &admitted, &exchange, session, line)).await,
             Scheme::Coap => Box::pin(coap::follow(&admitted, &exchange, line)).await,
-            Scheme::Http | Scheme::Https => Err(Failure::unsupported("HTTP has no subscriptions here")),
+            Scheme::Http | Scheme::Https => Box::pin(http::follow(self, &admitted, &exchange, line)).await,
         };
         match ended {
             // One message that is too large does not end what follows it.
@@ -263,14 +198,14 @@ impl Reach {
         F: Future<Output = Result<T, Failure>>,
     {
         let mut worst: Option<Failure> = None;
-        for form in thing.forms(operation, affordance)? {
+        for mut form in thing.forms(operation, affordance)? {
             let chosen = async {
                 let href = expand(&form.href, &thing.variables(operation, affordance, &input.variables))?;
                 let mut target = Target::parse(&href, thing.base())?;
-                if operation.is_subscription() && !target.scheme.has_subscriptions() {
-                    return Err(Failure::unsupported(format!("{} has no subscriptions here", target.scheme.name())));
+                match thing.is_model() {
+                    true => form.filter = Some(target.name_fleet(&form, operation)?),
+                    false => target.name_by_terms(&form)?,
                 }
-                target.name_by_terms(&form)?;
                 let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
                 let exchange = Exchange { operation, form, body, key };
                 if matches!(target.scheme, Scheme::Http | Scheme::Https) {
@@ -306,32 +241,6 @@ fn session_name(gateway: &str, thing: &Thing, operation: Operation, affordance: 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn exchange(operation: Operation, content_type: &str, body: Option<&str>) -> Exchange {
-        let form = Form { content_type: content_type.to_owned(), ..Form::default() };
-        Exchange { operation, form, body: body.map(|body| body.as_bytes().to_vec()), key: [7; 32] }
-    }
-
-    #[test]
-    fn the_key_travels_in_json_objects_and_in_actions_without_input() {
-        let key = "07".repeat(32);
-        let with = |operation, kind, body| {
-            exchange(operation, kind, body).body_with_key().map(|body| String::from_utf8(body).unwrap())
-        };
-        let invoke = |kind, body| with(Operation::InvokeAction, kind, body);
-        assert_eq!(
-            invoke("application/json", Some(r#"{"a":1}"#)).unwrap(),
-            format!(r#"{{"a":1,"idempotencyKey":"{key}"}}"#)
-        );
-        assert_eq!(invoke("application/json", None).unwrap(), format!(r#"{{"idempotencyKey":"{key}"}}"#));
-        assert_eq!(invoke("application/json", Some("7")).unwrap(), "7");
-        assert_eq!(invoke("text/plain", Some("{}")).unwrap(), "{}");
-        assert_eq!(invoke("text/plain", None), None);
-        assert_eq!(with(Operation::ReadProperty, "application/json", None), None);
-        let exchange = exchange(Operation::InvokeAction, "application/json", None);
-        assert!(exchange.is_named_in(format!(r#"{{"idempotencyKey":"{key}","ok":true}}"#).as_bytes()));
-        assert!(!exchange.is_named_in(br#"{"idempotencyKey":"08"}"#) && !exchange.is_named_in(b"1"));
-    }
 
     #[test]
     fn a_session_has_one_name_for_ever() {

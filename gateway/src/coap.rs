@@ -7,8 +7,8 @@ mod observation;
 mod socket;
 
 use crate::{
-    bindings::{Answer, Exchange},
     error::{Failure, FailureCode},
+    exchange::{Answer, Exchange},
     limits,
     policy::Admitted,
     thing::Operation,

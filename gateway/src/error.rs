@@ -63,6 +63,10 @@ impl Failure {
         Self::new(FailureCode::RefusedByThing, reason)
     }
 
+    pub(crate) fn refused_by_broker(reason: &str) -> Self {
+        Self::refused(format!("the broker refuses: {reason}"))
+    }
+
     pub(crate) fn too_large() -> Self {
         Self::too_large_for(crate::limits::ANSWER_BYTES_MAX)
     }

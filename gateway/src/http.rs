@@ -2,12 +2,15 @@
 //!
 //! One request, one answer, on a stream of its own to the address that the policy settled: no redirects, no proxies, no
 //! cookies, no compression, and no more bytes than an answer may have, heads and interim answers (1xx) included.
+mod long_poll;
+
 use crate::{
-    bindings::{Answer, Exchange, Reach},
     config::{Credential, Secret},
     error::{Failure, FailureCode, innermost},
+    exchange::{Answer, Exchange, Reach},
     limits,
     policy::{Admitted, Policy, no_credential},
+    subscription::Line,
     target::TargetHost,
     thing::{KeyPlace, Operation, Security},
     wire,
@@ -23,7 +26,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use std::{net::IpAddr, pin::pin};
+use std::{convert::Infallible, net::IpAddr, pin::pin};
 use tokio::io::AsyncReadExt;
 use url::form_urlencoded;
 
@@ -41,6 +44,19 @@ pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Excha
         // What came before the end may be the whole answer.
         Either::Right((_, answer)) => answer.await,
     }
+}
+
+/// Follows a property or an event until a request fails.
+///
+/// # Errors
+/// [`Failure`], always.
+pub(crate) async fn follow(
+    reach: &Reach,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    line: &mut Line,
+) -> Result<Infallible, Failure> {
+    long_poll::follow(exchange, || perform(reach, admitted, exchange), line).await
 }
 
 async fn ask(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Answer, Failure> {
@@ -100,9 +116,12 @@ pub(crate) fn method(exchange: &Exchange) -> Result<Method, Failure> {
         Operation::ReadProperty => Method::GET,
         Operation::WriteProperty => Method::PUT,
         Operation::InvokeAction => Method::POST,
-        Operation::ObserveProperty | Operation::SubscribeEvent => {
-            return Err(Failure::unsupported("HTTP has no subscriptions here"));
-        }
+        Operation::ObserveProperty | Operation::SubscribeEvent => match exchange.form.subprotocol.as_deref() {
+            None | Some("longpoll") => Method::GET,
+            Some(other) => {
+                return Err(Failure::unsupported(format!("the subprotocol {other} is not spoken; longpoll is")));
+            }
+        },
     };
     match named {
         None => Ok(default),

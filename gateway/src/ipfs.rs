@@ -9,8 +9,8 @@
 //! A gateway may leave blocks out, add others or cut off: what is missing is asked for by itself, what does not hash to its name
 //! ends the talk with that gateway, and the next one is asked.
 use crate::{
-    bindings::{Exchange, Reach},
     error::{Failure, FailureCode},
+    exchange::{Exchange, Reach},
     http, limits,
     target::Target,
     thing::{Form, Operation, Security},

@@ -5,26 +5,28 @@
 //! answers there. The idempotency key travels as correlation data (MQTT 5), or as a member of a JSON object (3.1.1), and a
 //! response repeats it in the same place.
 mod connection;
+mod follow;
 mod packets;
+mod route;
 
 use crate::{
-    bindings::{Answer, Exchange, Reach},
     error::Failure,
+    exchange::{Answer, Exchange, Reach},
     limits,
     policy::{Admitted, Policy},
-    subscription::{Delivery, Line, Message, Window},
+    subscription::Line,
     thing::Operation,
     wire,
 };
 use bytes::Bytes;
 use connection::Connection;
-use packets::{Greeting, Incoming, KEEP_ALIVE_SECONDS, Post, Refusal, Version};
+use packets::{Greeting, Incoming, Post, Refusal, Version};
 use rand::Rng;
-use std::{collections::VecDeque, convert::Infallible, time::Duration};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use route::Route;
+use std::convert::Infallible;
 
-/// Pings without an answer of any kind, after which a link is taken for lost.
-const QUIET_PINGS_MAX: u32 = 2;
+const SESSION_WAS_LOST: &str =
+    "the broker has lost the gateway's session, and what it had queued: turn its persistence on";
 
 /// Performs an exchange.
 ///
@@ -55,7 +57,7 @@ async fn read(connection: &mut Connection, topic: &str) -> Result<Answer, Failur
         match connection.next().await? {
             Incoming::Post(post) if is_topic(&post.topic, topic) => return answer(post),
             Incoming::TooLarge { .. } => return Err(Failure::too_large()),
-            Incoming::Refused(reason) => return Err(refused(&reason)),
+            Incoming::Refused(reason) => return Err(Failure::refused_by_broker(&reason)),
             _ => {}
         }
     }
@@ -72,7 +74,7 @@ async fn command(
         loop {
             match connection.next().await? {
                 Incoming::Subscribed => break,
-                Incoming::Refused(reason) => return Err(refused(&reason)),
+                Incoming::Refused(reason) => return Err(Failure::refused_by_broker(&reason)),
                 // Somebody else's response.
                 _ => {}
             }
@@ -102,7 +104,7 @@ async fn command(
             Incoming::Unheard if retain && response_topic.is_none() => return answer(Post::default()),
             Incoming::Unheard if retain => {}
             Incoming::Unheard => return Err(Failure::unreachable("nobody listens to the thing's topic")),
-            Incoming::Refused(reason) => return Err(refused(&reason)),
+            Incoming::Refused(reason) => return Err(Failure::refused_by_broker(&reason)),
             Incoming::TooLarge { .. } => return Err(Failure::too_large()),
             Incoming::Post(post) if response_topic.as_ref().is_some_and(|topic| is_topic(&post.topic, topic)) => {
                 let is_mine = match connection.version() {
@@ -129,111 +131,25 @@ pub(crate) async fn follow(
     session: &str,
     line: &mut Line,
 ) -> Result<Infallible, Failure> {
-    let topic = topic(admitted)?;
+    let mut route = Route::new(&reach.policy, admitted.target(), exchange.form.filter.clone())?;
     let greeting = Greeting {
-        client_id: session.to_owned(),
+        client_id: route.session(session),
         login: reach.policy.login(admitted.target(), &exchange.form.security)?,
         keeps_session: true,
-        payload_bytes_max: limits::UPLINK_BYTES_MAX,
+        payload_bytes_max: route.payload_bytes_max(),
     };
     let opening = async {
-        let (mut connection, _) = open(reach, admitted, &greeting).await?;
-        // Also in a session that was kept: the broker may have lost it, or the rights to it may be gone.
-        connection.subscribe(&topic).await?;
+        let (mut connection, was_kept) = open(reach, admitted, &greeting).await?;
+        if std::mem::replace(&mut line.had_session, true) && !was_kept {
+            line.loss = Some(SESSION_WAS_LOST);
+        }
+        // Also in a session that was kept: the rights to it may be gone.
+        route.subscribe(&mut connection, line).await?;
         Ok::<_, Failure>(connection)
     };
     let limit = reach.policy.config().attempt_timeout;
-    let mut connection = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())??;
-    let outlet = line.outlet();
-    let mut window = Window::new();
-    let mut unsettled = Unsettled::default();
-    let mut waiting: Option<Post> = None;
-    let between = Duration::from_secs(u64::from(KEEP_ALIVE_SECONDS) / 2);
-    let mut pings = interval_at(Instant::now() + between, between);
-    pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut heard, mut quiet) = (Instant::now(), 0_u32);
-    loop {
-        let reads = waiting.is_none() && !window.is_full();
-        tokio::select! {
-            incoming = connection.next(), if reads => {
-                (heard, quiet) = (Instant::now(), 0);
-                match incoming? {
-                    Incoming::Post(post) if post.payload.len() > limits::UPLINK_BYTES_MAX => {
-                        line.complain(too_large());
-                        acknowledge(&mut connection, post.id).await?;
-                    }
-                    // The session is older than the description, which names another topic now.
-                    Incoming::Post(post) if !is_topic(&post.topic, &topic) => {
-                        connection.unsubscribe(&post.topic).await?;
-                        acknowledge(&mut connection, post.id).await?;
-                    }
-                    Incoming::Post(post) => waiting = Some(post),
-                    // It would come again for ever, and the chain cannot take it.
-                    Incoming::TooLarge { id } => {
-                        line.complain(too_large());
-                        acknowledge(&mut connection, id).await?;
-                    }
-                    Incoming::Subscribed => line.established = true,
-                    Incoming::Refused(reason) => return Err(refused(&reason)),
-                    _ => {}
-                }
-            }
-            room = outlet.room(), if waiting.is_some() => {
-                let room = room?;
-                if let Some(post) = waiting.take() {
-                    unsettled.0.push_back((post.id, false));
-                    let delivery = match (post.retain, post.dup) {
-                        (true, _) => Delivery::Retained,
-                        (false, true) => Delivery::Again,
-                        (false, false) => Delivery::First,
-                    };
-                    room.send(Ok(Message { delivery, ..window.put(post.payload, post.content_type) }));
-                }
-            }
-            settlement = window.settled() => {
-                if !settlement.accepted {
-                    return Err(Failure::unreachable("a message was given back: the session begins anew"));
-                }
-                for id in unsettled.settle(settlement.number) {
-                    acknowledge(&mut connection, id).await?;
-                }
-            }
-            _ = pings.tick() => {
-                quiet = if reads { quiet.saturating_add(1) } else { 0 };
-                if quiet > QUIET_PINGS_MAX {
-                    return Err(Failure::unreachable(format!("nothing heard for {} s", heard.elapsed().as_secs())));
-                }
-                connection.ping().await?;
-            }
-        }
-    }
-}
-
-/// Ids of messages that are out, oldest first, and whether they are settled: they are acknowledged in the order in which they
-/// came (MQTT 5, 4.6).
-#[derive(Default)]
-struct Unsettled(VecDeque<(u16, bool)>, u64);
-
-impl Unsettled {
-    /// Settles the message with a number; the ids that can be acknowledged now.
-    fn settle(&mut self, number: u64) -> Vec<u16> {
-        let place = usize::try_from(number.saturating_sub(self.1)).unwrap_or(usize::MAX);
-        if let Some((_, settled)) = self.0.get_mut(place) {
-            *settled = true;
-        }
-        let mut ids = Vec::new();
-        while let Some((id, true)) = self.0.front().copied() {
-            self.0.pop_front();
-            self.1 = self.1.saturating_add(1);
-            ids.push(id);
-        }
-        ids
-    }
-}
-
-/// Acknowledges what needs it.
-async fn acknowledge(connection: &mut Connection, id: u16) -> Result<(), Failure> {
-    if id == 0 { Ok(()) } else { connection.acknowledge(id).await }
+    let connection = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())??;
+    follow::run(connection, route, line).await
 }
 
 /// Opens a connection in the newest version that the broker speaks.
@@ -269,16 +185,6 @@ fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> 
     Ok(Some(topic.to_owned()))
 }
 
-fn refused(reason: &str) -> Failure {
-    Failure::refused(format!("the broker refuses: {reason}"))
-}
-
-fn too_large() -> Failure {
-    let failure = Failure::too_large_for(limits::UPLINK_BYTES_MAX);
-    // The connection goes on.
-    Failure { transient: true, ..failure }
-}
-
 fn answer(post: Post) -> Result<Answer, Failure> {
     if post.payload.len() > limits::ANSWER_BYTES_MAX {
         return Err(Failure::too_large());
@@ -297,17 +203,5 @@ mod tests {
             assert_eq!(is_topic(came, "plant/10.1/t"), is_it, "{came}");
         }
         assert!(!is_topic("plant/10.1/t", "plant/10/1/t"));
-    }
-
-    #[test]
-    fn acknowledgements_keep_the_order_of_arrival() {
-        let mut unsettled = Unsettled(VecDeque::from([(7, false), (9, false), (8, false)]), 0);
-        assert!(unsettled.settle(1).is_empty());
-        assert_eq!(unsettled.settle(0), [7, 9]);
-        unsettled.0.push_back((10, false));
-        assert!(unsettled.settle(3).is_empty());
-        assert!(unsettled.settle(3).is_empty());
-        assert_eq!(unsettled.settle(2), [8, 10]);
-        assert!(unsettled.settle(77).is_empty());
     }
 }

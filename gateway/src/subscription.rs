@@ -9,7 +9,7 @@
 //!
 //! A lost connection is reported once and built anew, with pauses that grow and vary. What was delivered over the old one
 //! and not accepted comes again: whoever follows a thing sees every message at least once.
-use crate::{error::Failure, limits};
+use crate::{error::Failure, filter::Variables, limits};
 use bytes::Bytes;
 use futures_util::Stream;
 use rand::Rng;
@@ -37,6 +37,12 @@ pub struct Message {
     pub content_type: Option<String>,
     /// Whether the thing has just said it, as far as the protocol tells.
     pub delivery: Delivery,
+    /// Which of a fleet's devices it is from.
+    pub variables: Variables,
+    /// It has no body, and says that the thing has gone offline.
+    pub is_death: bool,
+    /// Why messages around it may have been lost.
+    pub loss: Option<&'static str>,
     /// What tells the broker, or the thing, that it need not keep the message any longer.
     pub receipt: Receipt,
 }
@@ -99,7 +105,7 @@ impl Subscription {
     {
         let (sender, messages) = mpsc::channel(limits::UNSETTLED_MAX);
         let task = tokio::spawn(async move {
-            let mut line = Line { messages: sender, established: false };
+            let mut line = Line { messages: sender, established: false, had_session: false, loss: None };
             let mut pause = limits::RECONNECT_PAUSE_MIN;
             loop {
                 line.established = false;
@@ -144,6 +150,10 @@ pub(crate) struct Line {
     messages: mpsc::Sender<Result<Message, Failure>>,
     /// Set by a connection once the thing is followed.
     pub(crate) established: bool,
+    /// A broker was to keep messages since an earlier connection.
+    pub(crate) had_session: bool,
+    /// For the next message.
+    pub(crate) loss: Option<&'static str>,
 }
 
 impl Line {
@@ -152,9 +162,9 @@ impl Line {
         Outlet(self.messages.clone())
     }
 
-    /// Tells of a message that cannot be delivered, if there is room for it.
+    /// Tells of a message that cannot be delivered, if there is room for it. The connection goes on.
     pub(crate) fn complain(&self, failure: Failure) {
-        let _ = self.messages.try_send(Err(failure));
+        let _ = self.messages.try_send(Err(Failure { transient: true, ..failure }));
     }
 }
 
@@ -204,7 +214,15 @@ impl Window {
         self.next = self.next.saturating_add(1);
         self.open = self.open.saturating_add(1);
         self.bytes = self.bytes.saturating_add(body.len());
-        Message { body, content_type, delivery: Delivery::First, receipt }
+        Message {
+            body,
+            content_type,
+            delivery: Delivery::First,
+            variables: Variables::new(),
+            is_death: false,
+            loss: None,
+            receipt,
+        }
     }
 
     /// Waits for the next settlement. May be cancelled.

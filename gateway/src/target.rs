@@ -7,7 +7,12 @@
 //!  mqtt(s)         /topic                                        topic: mqv:topic or mqv:filter, else the path itself
 //!  amqp(s)         /vhost/queue  or  /vhost/exchange/routing-key  names: amqv:…, else the path itself; %2F is the default vhost
 //! ```
-use crate::{error::Failure, limits, thing::Form};
+use crate::{
+    error::Failure,
+    filter::TopicFilter,
+    limits,
+    thing::{Form, Operation},
+};
 use serde_json::Value;
 use std::{fmt, net::IpAddr};
 use url::{Host, Url};
@@ -68,11 +73,6 @@ impl Scheme {
     /// Whether a certificate says who is spoken to.
     pub(crate) const fn has_tls(self) -> bool {
         matches!(self, Self::Https | Self::Mqtts | Self::Amqps)
-    }
-
-    /// Whether what a thing sends by itself can be followed.
-    pub(crate) const fn has_subscriptions(self) -> bool {
-        !matches!(self, Self::Http | Self::Https)
     }
 }
 
@@ -172,17 +172,7 @@ impl Target {
     /// Malformed if a name is missing, too long, or stands for several.
     pub(crate) fn name_by_terms(&mut self, form: &Form) -> Result<(), Failure> {
         if matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            let filter = match form.terms.get("mqv:filter").and_then(Value::as_array).map(Vec::as_slice) {
-                None => form.term("mqv:filter"),
-                Some([filter]) => filter.as_str(),
-                Some(_) => {
-                    return Err(Failure::malformed("mqv:filter names several topics: give each a form of its own"));
-                }
-            };
-            return match form.term("mqv:topic").or(filter) {
-                Some(topic) => self.name_topic(topic),
-                None => self.name_topic(&self.names()?.join("/")),
-            };
+            return self.name_topic(&self.topic(form)?);
         }
         if !self.scheme.is_amqp() {
             return Ok(());
@@ -202,6 +192,41 @@ impl Target {
         let path = joined(&names, "*#")?;
         self.path = path;
         Ok(())
+    }
+
+    /// The same for a form of a Thing Model: the topics of all its instances.
+    ///
+    /// # Errors
+    /// Unsupported unless it is a subscription over MQTT; malformed as [`Self::name_filter`].
+    pub(crate) fn name_fleet(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
+        if !operation.is_subscription() || !matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
+            return Err(Failure::unsupported("a fleet as a whole can only be followed, and only over MQTT"));
+        }
+        let filter = TopicFilter::parse(&self.topic(form)?)?;
+        self.name_filter(&filter)?;
+        Ok(filter)
+    }
+
+    /// Writes topics into the path, with `+` for each level that stands for many: only a rule that allows all there allows that.
+    ///
+    /// # Errors
+    /// Malformed if they are too long, or have other wildcards.
+    pub(crate) fn name_filter(&mut self, filter: &TopicFilter) -> Result<(), Failure> {
+        joined(&filter.levels().flatten().collect::<Vec<_>>(), "+#")?;
+        self.path = joined(&filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>(), "")?;
+        Ok(())
+    }
+
+    fn topic(&self, form: &Form) -> Result<String, Failure> {
+        let filter = match form.terms.get("mqv:filter").and_then(Value::as_array).map(Vec::as_slice) {
+            None => form.term("mqv:filter"),
+            Some([filter]) => filter.as_str(),
+            Some(_) => return Err(Failure::malformed("mqv:filter names several topics: give each a form of its own")),
+        };
+        match form.term("mqv:topic").or(filter) {
+            Some(topic) => Ok(topic.to_owned()),
+            None => Ok(self.names()?.join("/")),
+        }
     }
 
     /// Writes a topic into the path. A topic's own slashes are those of the path.

@@ -6,7 +6,7 @@ mod input;
 
 pub use input::Input;
 
-use crate::{error::Failure, limits};
+use crate::{error::Failure, filter::TopicFilter, limits};
 use alloy_primitives::B256;
 use serde_json::{Map, Value};
 
@@ -71,6 +71,9 @@ pub(crate) struct Form {
     /// Whether the description says so, and does not leave it to the default.
     pub(crate) names_answer_type: bool,
     pub(crate) security: Vec<Security>,
+    pub(crate) subprotocol: Option<String>,
+    /// The topics of a fleet, once the form is chosen.
+    pub(crate) filter: Option<TopicFilter>,
     /// Terms of the protocol bindings, by their usual prefixes: `htv:methodName`, `cov:method`.
     pub(crate) terms: Map<String, Value>,
 }
@@ -141,6 +144,25 @@ impl Thing {
         self.document.get("id").and_then(Value::as_str).unwrap_or_default()
     }
 
+    /// Whether it is the Thing Model of a fleet.
+    pub fn is_model(&self) -> bool {
+        strings(self.document.get("@type")).contains(&"tm:ThingModel")
+    }
+
+    /// Whether a property is read by waiting at a broker for what a subscription brings, too.
+    pub(crate) fn is_read_by_listening(&self, property: &str) -> bool {
+        let first = |operation| self.forms(operation, property).ok()?.into_iter().next();
+        first(Operation::ReadProperty).is_some_and(|form| {
+            let is_broker = self.has_scheme(&form, "mqtt") || self.has_scheme(&form, "amqp");
+            is_broker && first(Operation::ObserveProperty) == Some(form)
+        })
+    }
+
+    /// With or without TLS.
+    fn has_scheme(&self, form: &Form, scheme: &str) -> bool {
+        self.base().filter(|_| !form.href.contains("://")).unwrap_or(&form.href).starts_with(scheme)
+    }
+
     /// What can be followed: properties and events with a form for it, in the order of their names.
     pub fn followed(&self) -> Vec<(Operation, String)> {
         let mut followed = Vec::new();
@@ -180,11 +202,13 @@ impl Thing {
         let refused = |member: &str| found.get(member) == Some(&Value::Bool(true));
         let forms = found.get("forms").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
         let forms = forms.iter().take(limits::FORMS_MAX).filter_map(Value::as_object);
-        let forms: Vec<_> = forms
+        let mut forms: Vec<_> = forms
             .filter(|form| performs(form, operation, refused("readOnly"), refused("writeOnly")))
             .flat_map(|form| self.alternatives(form))
             .take(limits::FORMS_MAX)
             .collect();
+        // Polling misses messages: it comes last.
+        forms.sort_by_key(|form| operation.is_subscription() && self.has_scheme(form, "http"));
         if forms.is_empty() {
             return Err(Failure::unsupported(format!("no form of {affordance} is for {}", operation.name())));
         }
@@ -223,7 +247,10 @@ impl Thing {
         let content_type = text("contentType").unwrap_or("application/json");
         let answer_type = form.get("response").and_then(|response| response.get("contentType")).and_then(Value::as_str);
         Some(Form {
-            href: text("href")?.to_owned(),
+            // Placeholders of a model are no variables of a URI template.
+            href: text("href")?.replace("{{", "%7B%7B").replace("}}", "%7D%7D"),
+            subprotocol: text("subprotocol").map(str::to_owned),
+            filter: None,
             content_type: content_type.to_owned(),
             answer_type: answer_type.unwrap_or(content_type).to_owned(),
             names_answer_type: answer_type.or(text("contentType")).is_some(),
@@ -344,104 +371,4 @@ fn strings(value: Option<&Value>) -> Vec<&str> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::error::FailureCode;
-
-    const DESCRIPTION: &str = r#"{
-        "base": "https://things.example/7/",
-        "securityDefinitions": {
-            "open": {"scheme": "nosec"}, "key": {"scheme": "apikey", "in": "header", "name": "X-Key"},
-            "strange": {"scheme": "oauth2", "flow": "code"}, "basic": {"scheme": "basic"},
-            "either": {"scheme": "combo", "oneOf": ["strange", "both"]},
-            "both": {"scheme": "combo", "allOf": ["basic", "key"]}, "loop": {"scheme": "combo", "allOf": ["loop"]}
-        },
-        "security": "open",
-        "properties": {
-            "cost": {"readOnly": true, "forms": [
-                {"href": "cost{?device}"}, {"href": "coap://things.example/cost", "op": ["readproperty", "observeproperty"]}
-            ]},
-            "mode": {"writeOnly": true, "forms": [{"href": "mode", "contentType": "text/plain", "security": ["key"]}]}
-        },
-        "actions": {"open": {"forms": [{"href": "open", "htv:methodName": "PUT", "security": ["strange"]}]}},
-        "events": {"alarm": {"forms": [{"href": "alarm", "op": "subscribeevent"}]}}
-    }"#;
-
-    #[test]
-    fn forms_are_found_by_operation() {
-        let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
-        let hrefs = |operation, affordance| {
-            thing.forms(operation, affordance).map(|forms| forms.into_iter().map(|form| form.href).collect::<Vec<_>>())
-        };
-        let code = |result: Result<Vec<String>, Failure>| result.unwrap_err().code;
-        assert_eq!(hrefs(Operation::ReadProperty, "cost").unwrap(), ["cost{?device}", "coap://things.example/cost"]);
-        assert_eq!(hrefs(Operation::ObserveProperty, "cost").unwrap(), ["coap://things.example/cost"]);
-        assert_eq!(code(hrefs(Operation::WriteProperty, "cost")), FailureCode::UnsupportedForm);
-        assert_eq!(hrefs(Operation::WriteProperty, "mode").unwrap(), ["mode"]);
-        assert_eq!(code(hrefs(Operation::ReadProperty, "mode")), FailureCode::UnsupportedForm);
-        assert_eq!(hrefs(Operation::SubscribeEvent, "alarm").unwrap(), ["alarm"]);
-        assert_eq!(code(hrefs(Operation::InvokeAction, "cost")), FailureCode::Malformed);
-        let open = &thing.forms(Operation::InvokeAction, "open").unwrap()[0];
-        assert_eq!(
-            (open.term("htv:methodName"), &open.security[..]),
-            (Some("PUT"), &[Security::Other("oauth2".into())][..])
-        );
-        let mode = &thing.forms(Operation::WriteProperty, "mode").unwrap()[0];
-        assert_eq!(mode.security, [Security::ApiKey { name: "X-Key".into(), place: KeyPlace::Header }]);
-    }
-
-    #[test]
-    fn terms_count_whatever_prefix_a_description_gives_them() {
-        let description = r#"{
-            "@context": ["https://www.w3.org/2022/wot/td/v1.1",
-                {"http": {"@id": "http://www.w3.org/2011/http#", "@prefix": true}, "mqtt": "https://www.w3.org/2019/wot/mqtt#", "mqv": "urn:else#"}],
-            "actions": {"open": {"forms": [{
-                "href": "http://x.example", "http:methodName": "PUT", "mqtt:topic": "a", "htv:b": 1, "mqv:c": 2,
-                "https://www.w3.org/2019/wot/cov#method": "POST",
-                "http:headers": [{"http:fieldName": "X-Api-Version", "http:fieldValue": "2"}]
-            }]}}}"#;
-        let form = &Thing::parse(description.as_bytes()).unwrap().forms(Operation::InvokeAction, "open").unwrap()[0];
-        let expected = serde_json::json!({
-            "htv:methodName": "PUT", "mqv:topic": "a", "htv:b": 1, "mqv:c": 2, "cov:method": "POST",
-            "htv:headers": [{"htv:fieldName": "X-Api-Version", "htv:fieldValue": "2"}]
-        });
-        assert_eq!(Value::Object(form.terms.clone()), expected);
-    }
-
-    #[test]
-    fn combinations_of_security_are_resolved_and_end() {
-        let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
-        let key = Security::ApiKey { name: "X-Key".into(), place: KeyPlace::Header };
-        let other = |name: &str| Security::Other(name.into());
-        let wanted = |name| thing.security(name, limits::SECURITY_DEPTH_MAX);
-        assert_eq!(wanted("either"), [vec![other("oauth2")], vec![Security::Basic, key]]);
-        assert_eq!(wanted("loop"), [[other("combo")]]);
-        assert_eq!(wanted("missing"), [[other("missing")]]);
-    }
-
-    #[test]
-    fn variables_that_nobody_gives_have_their_defaults() {
-        let description = br#"{"uriVariables": {"unit": {"default": "C"}, "line": {"default": 1}},
-            "properties": {"t": {"uriVariables": {"line": {"default": 2}, "room": {"type": "string"}}}}}"#;
-        let given = serde_json::json!({"unit": "K"});
-        let found =
-            Thing::parse(description).unwrap().variables(Operation::ReadProperty, "t", given.as_object().unwrap());
-        assert_eq!(Value::Object(found), serde_json::json!({"unit": "K", "line": 2}));
-    }
-
-    #[test]
-    fn what_can_be_followed_is_listed() {
-        let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
-        let expected =
-            [(Operation::ObserveProperty, "cost".to_owned()), (Operation::SubscribeEvent, "alarm".to_owned())];
-        assert_eq!(thing.followed(), expected);
-        assert_eq!(thing.id(), "");
-    }
-
-    #[test]
-    fn a_description_is_taken_at_the_limit_and_refused_one_past_it() {
-        let padded = |bytes: usize| format!("{{}}{}", " ".repeat(bytes - 2));
-        assert!(Thing::parse(padded(limits::DESCRIPTION_BYTES_MAX).as_bytes()).is_ok());
-        assert!(Thing::parse(padded(limits::DESCRIPTION_BYTES_MAX + 1).as_bytes()).is_err());
-    }
-}
+mod tests;

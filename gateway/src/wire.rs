@@ -1,5 +1,5 @@
 //! Streams to admitted addresses, plain or with TLS.
-use crate::{bindings::Reach, error::Failure, policy::Admitted};
+use crate::{error::Failure, exchange::Reach, policy::Admitted};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

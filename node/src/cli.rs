@@ -20,7 +20,7 @@ use crate::{
         snapshot::SnapshotCommand,
         status::StatusArgs,
         testnet::TestnetCommand,
-        thing::ThingCommand,
+        thing::{ThingCommand, fleet::FleetCommand},
         verify::VerifyArgs,
     },
     config::{LogOptions, VerbosityOptions},
@@ -97,6 +97,9 @@ pub enum Command {
     /// Registers things on a running chain, and shows what they say
     #[command(subcommand)]
     Thing(ThingCommand),
+    /// Registers many devices of one kind at once, which one subscription brings
+    #[command(subcommand)]
+    Fleet(FleetCommand),
     /// Checks and runs mappings of devices' payloads, without a chain
     #[command(subcommand)]
     Mapping(MappingCommand),

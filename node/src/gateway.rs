@@ -7,7 +7,7 @@ use pervade_gateway::{
 };
 use pervade_rpc::{GatewayView, LocalCalls};
 use pervade_storage::ExecutedBlock;
-use serde_json::Value;
+use serde_json::{Value, value::RawValue};
 use std::{path::Path, sync::Arc};
 use tokio::{
     sync::{
@@ -77,10 +77,10 @@ struct LocalNode {
 
 #[async_trait::async_trait]
 impl NodeRpc for LocalNode {
-    async fn call(&self, method: &'static str, params: Value) -> Result<Value, GatewayError> {
+    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
         let answer = self.calls.call(method, &params).await;
         let answer = answer.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?;
-        result(method, answer)
+        result(method, &answer)
     }
 
     async fn news(&self) {

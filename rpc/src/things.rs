@@ -61,6 +61,10 @@ struct ThingJson {
     gateways: Vec<Address>,
     /// The least whose word counts as the thing's.
     voucher: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fleet: Option<B256>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    offline: bool,
 }
 
 impl ThingJson {
@@ -75,6 +79,8 @@ impl ThingJson {
             description: String::from_utf8_lossy(&record.description).into_owned(),
             gateways: record.gateways,
             voucher: named(&VOUCHERS, record.voucher),
+            fleet: record.fleet,
+            offline: record.is_offline,
         }
     }
 }

@@ -28,10 +28,12 @@ awk '/^```sh,test/ { inside = 1; next } /^```/ { inside = 0 } inside' README.md 
 bash -euo pipefail /tmp/transfer.sh | tee /tmp/receipt
 echo
 grep -q '"status":"0x1"' /tmp/receipt
-echo "a receipt after $((SECONDS - begun)) s; processor time so far, of the shell and of all else:"
-times
+echo "a receipt after $((SECONDS - begun)) s"
 kill -INT "$network"
 wait "$network" || true
+# Only processes that have ended are counted.
+echo 'processor time so far, of the shell and of all else:'
+times
 trap - EXIT
 
 step 'make dist'

@@ -9,8 +9,8 @@ use super::{
     socket::{Registration, Socket},
 };
 use crate::{
-    bindings::{Answer, Exchange},
     error::Failure,
+    exchange::{Answer, Exchange},
     limits,
     policy::Admitted,
     subscription::{Delivery, Line, Message, Window},

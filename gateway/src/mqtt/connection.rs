@@ -7,6 +7,9 @@ use crate::{error::Failure, wire::Wire};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+/// Room for one read; without it a buffer grows by 64 bytes at a time.
+const READ_BYTES: usize = 16 * 1024;
+
 /// A connection.
 pub(super) struct Connection {
     wire: Box<dyn Wire>,
@@ -69,10 +72,19 @@ impl Connection {
         Ok(id)
     }
 
-    /// Takes a message off the broker's hands.
-    pub(super) async fn acknowledge(&mut self, id: u16) -> Result<(), Failure> {
+    /// Sends a message with quality of service 0.
+    pub(super) async fn announce(&mut self, post: Post) -> Result<(), Failure> {
         let mut bytes = BytesMut::new();
-        packets::acknowledge(self.version, id, &mut bytes)?;
+        packets::publish(self.version, 0, post, &mut bytes)?;
+        self.send(&bytes).await
+    }
+
+    /// Takes messages off the broker's hands; those with the id 0 are not in them.
+    pub(super) async fn acknowledge(&mut self, ids: &[u16]) -> Result<(), Failure> {
+        let mut bytes = BytesMut::new();
+        for id in ids.iter().filter(|id| **id != 0) {
+            packets::acknowledge(self.version, *id, &mut bytes)?;
+        }
         self.send(&bytes).await
     }
 
@@ -105,6 +117,9 @@ impl Connection {
                 && let Some(packet) = self.cut()?
             {
                 return Ok(Some(packet));
+            }
+            if self.received.len() == self.received.capacity() {
+                self.received.reserve(READ_BYTES);
             }
             let read = self.wire.read_buf(&mut self.received).await;
             if read.map_err(|error| Failure::unreachable(error.to_string()))? == 0 {

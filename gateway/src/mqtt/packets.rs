@@ -125,7 +125,7 @@ pub(super) fn unsubscribe(version: Version, id: u16, topic: &str, bytes: &mut By
     }
 }
 
-/// Writes a message with quality of service 1.
+/// Writes a message with quality of service 1, or 0 if that is its id.
 pub(super) fn publish(version: Version, id: u16, post: Post, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
         Version::V5 => {
@@ -135,12 +135,14 @@ pub(super) fn publish(version: Version, id: u16, post: Post, bytes: &mut BytesMu
                 correlation_data: post.correlation,
                 ..Default::default()
             };
-            let mut packet = v5::Publish::new(post.topic, QoS5::AtLeastOnce, post.payload, Some(properties));
+            let quality = if id == 0 { QoS5::AtMostOnce } else { QoS5::AtLeastOnce };
+            let mut packet = v5::Publish::new(post.topic, quality, post.payload, Some(properties));
             (packet.pkid, packet.retain) = (id, post.retain);
             write_v5(v5::Packet::Publish(packet), bytes)
         }
         Version::V311 => {
-            let mut packet = v4::Publish::from_bytes(post.topic, QoS4::AtLeastOnce, post.payload);
+            let quality = if id == 0 { QoS4::AtMostOnce } else { QoS4::AtLeastOnce };
+            let mut packet = v4::Publish::from_bytes(post.topic, quality, post.payload);
             (packet.pkid, packet.retain) = (id, post.retain);
             write_v4(v4::Packet::Publish(packet), bytes)
         }

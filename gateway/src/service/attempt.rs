@@ -1,6 +1,7 @@
 //! One attempt at a request: from the thing's description to what is said to the chain.
 use super::{
-    chain::{Agreement, Chain, ContentRange, Request},
+    chain::{Agreement, BUSY, Chain, Compared, ContentRange, Request},
+    last_heard::Heard,
     limits::{READ_PAUSES, REASON_CHARS_MAX},
     provider,
 };
@@ -15,8 +16,6 @@ use std::ops::RangeInclusive;
 
 /// Failure code: the mapping does not read the answer.
 const MAPPING_FAILED: u16 = 8;
-/// JSON-RPC's code for a node that has too much to do: it says nothing about what was asked.
-const BUSY: i64 = -32005;
 /// What a thing can say of itself; the other codes are about gateways.
 const CODES_OF_THINGS: RangeInclusive<u16> = FailureCode::Timeout as u16..=FailureCode::TooLarge as u16;
 /// Variable of an address that holds the request's id, wherever a form names it.
@@ -33,8 +32,8 @@ pub(crate) struct Outcome {
     pub(crate) result: Bytes,
     /// What makes it true without a gateway's word, where there is such.
     pub(crate) evidence: Option<Evidence>,
-    /// keccak256 of an answer that a broker has kept.
-    pub(crate) retained: Option<B256>,
+    /// The answer, if the thing said it before it was asked.
+    pub(crate) heard: Option<Heard>,
     /// Trying again may help.
     pub(crate) transient: bool,
     /// For the operator; holds no secret.
@@ -56,12 +55,12 @@ pub(crate) enum Evidence {
 
 impl Outcome {
     fn result(result: Vec<u8>) -> Self {
-        Self { code: 0, result: result.into(), evidence: None, retained: None, transient: false, reason: String::new() }
+        Self { code: 0, result: result.into(), evidence: None, heard: None, transient: false, reason: String::new() }
     }
 
     fn failed(code: u16, reason: impl ToString) -> Self {
         let reason = reason.to_string().chars().take(REASON_CHARS_MAX).collect();
-        Self { code, result: Bytes::new(), evidence: None, retained: None, transient: false, reason }
+        Self { code, result: Bytes::new(), evidence: None, heard: None, transient: false, reason }
     }
 
     /// Depends on this gateway, not on the thing: another gateway may do better.
@@ -88,30 +87,44 @@ struct SignedByThing {
     signature: Bytes,
 }
 
-/// Makes an attempt.
+/// Makes an attempt; with what the thing was last heard to say, if that is its answer.
 ///
 /// # Errors
 /// The node does not answer: nothing is known about the thing then.
-pub(crate) async fn attempt(chain: &Chain, bindings: &Bindings, request: &Request) -> Result<Outcome, GatewayError> {
+pub(crate) async fn attempt(
+    chain: &Chain,
+    bindings: &Bindings,
+    request: &Request,
+    mut heard: Option<Heard>,
+) -> Result<Outcome, GatewayError> {
     if let Some(wanted) = &request.content {
         return Ok(content(bindings, wanted).await.unwrap_or_else(Outcome::from));
     }
     let Some(registered) = chain.thing(request.thing).await? else {
         return Ok(Outcome::failed(FailureCode::Malformed as u16, "the thing is not registered any more"));
     };
-    match perform(bindings, request, &registered.description, chain.id).await {
-        Ok(answer) => {
-            let retained = answer.is_retained.then(|| keccak256(&answer.body));
-            let outcome = read(chain, request, &answer).await?;
-            if outcome.code == 0
-                && let Some(objection) = provider::objection(chain, request, &outcome.result).await?
-            {
-                return Ok(Outcome::failed(FailureCode::Malformed as u16, objection));
-            }
-            Ok(Outcome { retained, ..outcome })
+    let answer = match &heard {
+        Some(heard) => Answer { content_type: None, body: heard.body.0.clone(), is_retained: heard.is_retained },
+        None => match perform(bindings, request, &registered.description, chain.id).await {
+            Ok(answer) => answer,
+            Err(failure) => return Ok(failure.into()),
+        },
+    };
+    if answer.is_retained {
+        let body = Bytes::copy_from_slice(&answer.body);
+        let heard = heard.get_or_insert(Heard { body, at_ms: u64::MAX, is_retained: true, feed: None });
+        // The chain remembers longer than this process.
+        if let Compared::Same { since_ms } = chain.compare(request.mapping_id, request.thing, &answer.body).await? {
+            heard.at_ms = heard.at_ms.min(since_ms);
         }
-        Err(failure) => Ok(failure.into()),
     }
+    let outcome = read(chain, request, &answer).await?;
+    if outcome.code == 0
+        && let Some(objection) = provider::objection(chain, request, &outcome.result).await?
+    {
+        return Ok(Outcome::failed(FailureCode::Malformed as u16, objection));
+    }
+    Ok(Outcome { heard, ..outcome })
 }
 
 async fn perform(bindings: &Bindings, request: &Request, description: &str, chain_id: u64) -> Result<Answer, Failure> {
@@ -218,7 +231,7 @@ mod tests {
     use alloy_sol_types::SolCall;
     use async_trait::async_trait;
     use pervade_contracts::ISemantics;
-    use serde_json::{Value, json};
+    use serde_json::{Value, value::to_raw_value};
     use std::sync::{Arc, Mutex};
 
     /// A node that refuses with these codes, the last first, and then reads no observations.
@@ -226,14 +239,16 @@ mod tests {
 
     #[async_trait]
     impl NodeRpc for Node {
-        async fn call(&self, method: &'static str, _: Value) -> Result<Value, GatewayError> {
+        async fn call(&self, method: &'static str, _: Value) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
             if method == "eth_chainId" {
-                return Ok(json!("0x1"));
+                return Ok(to_raw_value("0x1").unwrap());
             }
             let refusal = self.0.lock().unwrap().pop();
             match refusal {
                 Some(code) => Err(GatewayError::Refused { method, code, message: "no".to_owned() }),
-                None => Ok(json!(Bytes::from(ISemantics::normalizeCall::abi_encode_returns(&Vec::new())))),
+                None => {
+                    Ok(to_raw_value(&Bytes::from(ISemantics::normalizeCall::abi_encode_returns(&Vec::new()))).unwrap())
+                }
             }
         }
 

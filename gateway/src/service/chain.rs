@@ -7,7 +7,10 @@ use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMA
 use pervade_contracts::{IContractDatabase, ISemantics, IThings};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The code of JSON-RPC by which a node says that it has too much to do: it says nothing about what was asked.
+pub(crate) const BUSY: i64 = -32_005;
 
 /// Whose word makes a result true; `IThings.Agreement`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -51,6 +54,16 @@ impl From<RequestOperation> for Operation {
     }
 }
 
+/// Where a request stands, as far as a gateway cares; `IThings.Status`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Status {
+    Pending,
+    Queued,
+    #[serde(other)]
+    Closed,
+}
+
 /// A request, as `pervade_getRequest` shows it.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -66,7 +79,7 @@ pub(crate) struct Request {
     pub(crate) deadline: U64,
     pub(crate) max_attempts: u8,
     pub(crate) max_result_bytes: u32,
-    pub(crate) status: String,
+    pub(crate) status: Status,
     pub(crate) gateways: Vec<Address>,
     /// Provider of the Contract Database that proves the answer besides.
     pub(crate) provider: Option<B256>,
@@ -87,14 +100,17 @@ pub(crate) struct ContentRange {
 impl Request {
     /// Waits for an answer.
     pub(crate) fn is_open(&self) -> bool {
-        matches!(self.status.as_str(), "pending" | "queued")
+        self.status != Status::Closed
     }
 }
 
 /// A thing, as `pervade_getThing` shows it.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RegisteredThing {
+    pub(crate) id: String,
+    /// The fleet that it is an instance of.
+    pub(crate) fleet: Option<B256>,
     pub(crate) description: String,
     pub(crate) gateways: Vec<Address>,
     /// The least whose word counts as the thing's.
@@ -146,6 +162,7 @@ struct ThingPage {
 
 #[derive(Debug, Deserialize)]
 struct ListedThing {
+    fleet: Option<B256>,
     thing: B256,
 }
 
@@ -181,6 +198,18 @@ pub(crate) struct Head {
     pub(crate) base_fee_per_gas: Option<U256>,
 }
 
+/// A payload beside its thing's latest values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compared {
+    /// It has no mapping, or that reads nothing from it.
+    Unreadable,
+    New,
+    /// The chain has all its values since then, unix milliseconds.
+    Same {
+        since_ms: u64,
+    },
+}
+
 /// A chain, seen through one node. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Chain {
@@ -207,7 +236,7 @@ impl Chain {
 
     async fn ask<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, GatewayError> {
         let answer = self.node.call(method, params).await?;
-        serde_json::from_value(answer)
+        serde_json::from_str(answer.get())
             .map_err(|error| GatewayError::Node { method, reason: format!("unexpected answer: {error}") })
     }
 
@@ -243,10 +272,13 @@ impl Chain {
         self.ask("pervade_getThing", json!([id])).await
     }
 
-    /// Names of things that are registered now, a page at a time.
+    /// Names of single things and fleets that are registered now, a page at a time.
     pub(crate) async fn things(&self, cursor: Option<U256>) -> Result<(Vec<B256>, Option<U256>), GatewayError> {
         let page: ThingPage = self.ask("pervade_getThings", json!([{ "cursor": cursor }])).await?;
-        Ok((page.things.into_iter().map(|listed| listed.thing).collect(), page.next))
+        Ok((
+            page.things.into_iter().filter(|listed| listed.fleet.is_none()).map(|listed| listed.thing).collect(),
+            page.next,
+        ))
     }
 
     /// Logs of the precompile in blocks `from` to `to` whose first topic is one of these.
@@ -289,11 +321,48 @@ impl Chain {
             return Ok(Vec::new());
         }
         let (things, sequences) = messages.iter().copied().unzip();
-        let call = IThings::arePublishedCall { things, sequences };
-        let question = json!([{ "to": THINGS_ADDRESS, "data": Bytes::from(call.abi_encode()) }, "latest"]);
-        let answer: Bytes = self.ask("eth_call", question).await?;
-        IThings::arePublishedCall::abi_decode_returns(&answer)
-            .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })
+        self.view(&IThings::arePublishedCall { things, sequences }).await
+    }
+
+    /// Calls a view of Thing Communication.
+    pub(crate) async fn view<C: SolCall>(&self, call: &C) -> Result<C::Return, GatewayError> {
+        self.call_contract(THINGS_ADDRESS, call, json!({})).await
+    }
+
+    /// Which new devices a fleet takes; one that is retired takes none.
+    pub(crate) async fn admission(&self, fleet: B256) -> Result<IThings::admissionOfReturn, GatewayError> {
+        let rule = unless_reverted(self.view(&IThings::admissionOfCall { fleet }).await)?;
+        Ok(rule.unwrap_or(IThings::admissionOfReturn { places: 0, prefix: String::new() }))
+    }
+
+    /// Whether a payload has other values than a thing's latest ones.
+    pub(crate) async fn compare(&self, mapping: B256, thing: B256, payload: &[u8]) -> Result<Compared, GatewayError> {
+        if mapping.is_zero() {
+            return Ok(Compared::Unreadable);
+        }
+        let said = unless_reverted(self.normalize(mapping, thing, payload).await)?.unwrap_or_default();
+        if said.is_empty() {
+            return Ok(Compared::Unreadable);
+        }
+        let call = ISemantics::mappingOfCall { mappingId: mapping };
+        let model = self.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await?.model;
+        // The newest of each property, and of those the first, as the chain keeps it.
+        let mut said: Vec<_> = said.into_iter().rev().collect();
+        said.sort_by_key(|one| one.timeMs);
+        let newest: BTreeMap<_, _> = said.into_iter().map(|one| ((one.subject, one.property), one)).collect();
+        let mut since_ms = u64::MAX;
+        for ((subject, property), one) in newest {
+            let call = ISemantics::latestCall { source: thing, subject, model, property };
+            match unless_reverted(self.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await)? {
+                Some(latest)
+                    if (latest.number, &latest.data) == (one.number, &one.data) && latest.timeMs >= one.timeMs =>
+                {
+                    since_ms = since_ms.min(latest.timeMs);
+                }
+                _ => return Ok(Compared::New),
+            }
+        }
+        Ok(Compared::Same { since_ms })
     }
 
     /// Reads a payload through a mapping, as the chain itself does, but as of [`READ_AT_SECONDS`].
@@ -305,24 +374,20 @@ impl Chain {
     ) -> Result<Vec<ISemantics::Observation>, GatewayError> {
         let payload = Bytes::copy_from_slice(payload);
         let call = ISemantics::normalizeCall { mappingId: mapping, subject, payload };
-        let answer = self
-            .call_contract(SEMANTICS_ADDRESS, call.abi_encode(), json!({ "time": U64::from(READ_AT_SECONDS) }))
-            .await?;
-        ISemantics::normalizeCall::abi_decode_returns(&answer)
-            .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })
+        self.call_contract(SEMANTICS_ADDRESS, &call, json!({ "time": U64::from(READ_AT_SECONDS) })).await
     }
 
     /// A provider of the Contract Database.
     pub(crate) async fn provider(&self, provider: B256) -> Result<IContractDatabase::providerOfReturn, GatewayError> {
         let call = IContractDatabase::providerOfCall { provider };
-        let question = json!([{ "to": CONTRACT_DATABASE_ADDRESS, "data": Bytes::from(call.abi_encode()) }, "latest"]);
-        let answer: Bytes = self.ask("eth_call", question).await?;
-        IContractDatabase::providerOfCall::abi_decode_returns(&answer)
-            .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })
+        self.call_contract(CONTRACT_DATABASE_ADDRESS, &call, json!({})).await
     }
 
-    async fn call_contract(&self, to: Address, data: Vec<u8>, block: Value) -> Result<Bytes, GatewayError> {
-        self.ask("eth_call", json!([{ "to": to, "data": Bytes::from(data) }, "latest", {}, block])).await
+    async fn call_contract<C: SolCall>(&self, to: Address, call: &C, block: Value) -> Result<C::Return, GatewayError> {
+        let question = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest", {}, block]);
+        let answer: Bytes = self.ask("eth_call", question).await?;
+        C::abi_decode_returns(&answer)
+            .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })
     }
 
     pub(crate) async fn estimate_gas(&self, from: Address, to: Address, data: &Bytes) -> Result<u64, GatewayError> {
@@ -350,5 +415,12 @@ impl Chain {
 
     pub(crate) async fn send(&self, transaction: &Bytes) -> Result<B256, GatewayError> {
         self.ask("eth_sendRawTransaction", json!([transaction])).await
+    }
+}
+
+fn unless_reverted<T>(answer: Result<T, GatewayError>) -> Result<Option<T>, GatewayError> {
+    match answer {
+        Err(GatewayError::Refused { code, .. }) if code != BUSY => Ok(None),
+        answer => answer.map(Some),
     }
 }

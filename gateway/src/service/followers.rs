@@ -5,8 +5,11 @@ use super::{
     link::{Link, Since},
     status::{StatusBoard, Unheard},
 };
-use crate::{Bindings, Delivery, Failure, FailureCode, GatewayError, Operation, Receipt, Subscription, Thing};
+use crate::{
+    Bindings, Delivery, Failure, FailureCode, GatewayError, Operation, Receipt, Subscription, Thing, Variables,
+};
 use alloy_primitives::{Address, B256, Bytes};
+use pervade_contracts::{OFFLINE_MAPPING, fleet};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
@@ -18,8 +21,12 @@ use tokio::{sync::mpsc, task::AbortHandle};
 /// A message that came, not read yet.
 #[derive(Debug)]
 pub(crate) struct Arrived {
-    /// The thing whose form brought it.
+    pub(crate) feed: Arc<Feed>,
+    /// The thing that it is of; its fleet until the device is looked up.
     pub(crate) thing: B256,
+    pub(crate) variables: Variables,
+    /// Why others may have been lost.
+    pub(crate) loss: Option<&'static str>,
     pub(crate) body: Bytes,
     pub(crate) delivery: Delivery,
     /// Since when others may have brought it, if the link over which it came was lost shortly before.
@@ -29,8 +36,29 @@ pub(crate) struct Arrived {
     pub(crate) receipt: Receipt,
 }
 
+/// What the messages of one subscription have in common.
+#[derive(Debug, Default)]
+pub(crate) struct Feed {
+    /// The thing or fleet whose form it is.
+    pub(crate) source: B256,
+    pub(crate) fleet: Option<Fleet>,
+    pub(crate) affordance: Arc<str>,
+    /// Names the source's description of the time, if the last message is the answer to a request to read.
+    pub(crate) answers: Option<u64>,
+}
+
+/// What tells the devices of a fleet apart.
+#[derive(Debug)]
+pub(crate) struct Fleet {
+    /// With placeholders.
+    pub(crate) id: String,
+    pub(crate) variables: Vec<String>,
+}
+
 /// A thing that is followed.
 struct Followed {
+    /// Another one for each description.
+    number: u64,
     registered: RegisteredThing,
     /// One for each event or property, in their order.
     tasks: Vec<AbortHandle>,
@@ -54,6 +82,8 @@ pub(crate) struct Followers {
     status: StatusBoard,
     /// Looks all things up.
     search: Option<AbortHandle>,
+    /// Descriptions so far.
+    count: u64,
 }
 
 /// What followers tell the service.
@@ -66,13 +96,24 @@ impl Followers {
     pub(crate) fn new(own: Address, bindings: Arc<Bindings>, status: StatusBoard) -> (Self, FollowerEvents) {
         let (arrivals, arrived) = mpsc::channel(ARRIVED_MAX);
         let (looked_up, found) = mpsc::channel(LOOKED_UP_MAX);
-        let followers = Self { own, bindings, things: BTreeMap::new(), arrivals, looked_up, status, search: None };
+        let followers =
+            Self { own, bindings, things: BTreeMap::new(), arrivals, looked_up, status, search: None, count: 0 };
         (followers, FollowerEvents { arrivals: arrived, looked_up: found })
     }
 
     /// Subscriptions that stand.
     pub(crate) fn len(&self) -> usize {
         self.things.values().flat_map(|followed| &followed.tasks).filter(|task| !task.is_finished()).count()
+    }
+
+    /// Whether the description that [`Feed::answers`] names is still followed.
+    pub(crate) fn still_follows(&self, number: u64) -> bool {
+        self.things.values().any(|followed| followed.number == number)
+    }
+
+    /// Whether it is a fleet that is followed.
+    pub(crate) fn has_fleet(&self, name: B256) -> bool {
+        self.things.get(&name).is_some_and(|followed| fleet::split_placeholder(&followed.registered.id).is_some())
     }
 
     /// Gateways of a followed thing.
@@ -126,10 +167,16 @@ impl Followers {
 
     /// Follows a thing as it is now registered, or not any more.
     pub(crate) fn set(&mut self, id: B256, registered: Option<RegisteredThing>) {
-        let Some(registered) = registered.filter(|thing| thing.gateways.contains(&self.own)) else {
-            self.things.remove(&id);
-            self.status.heard(id, None);
-            self.follow_waiting();
+        let is_followed = |thing: &RegisteredThing| {
+            let speaks = || Thing::parse(thing.description.as_bytes()).is_ok_and(|thing| !thing.followed().is_empty());
+            // An instance is heard with its fleet.
+            thing.gateways.contains(&self.own) && thing.fleet.is_none() && speaks()
+        };
+        let Some(registered) = registered.filter(is_followed) else {
+            if self.things.remove(&id).is_some() {
+                self.status.heard(id, None);
+                self.follow_waiting();
+            }
             return;
         };
         let is_same = |followed: &Followed| followed.registered.description == registered.description;
@@ -138,7 +185,8 @@ impl Followers {
                 (followed.registered.gateways, followed.registered.voucher) = (registered.gateways, registered.voucher);
             }
         } else {
-            self.things.insert(id, Followed { registered, tasks: Vec::new(), is_whole: false });
+            self.count = self.count.saturating_add(1);
+            self.things.insert(id, Followed { number: self.count, registered, tasks: Vec::new(), is_whole: false });
             self.status.heard(id, None);
         }
         self.follow(id);
@@ -175,12 +223,19 @@ impl Followers {
                 tracing::warn!(thing = %id, limit = FOLLOWED_MAX, "no more things can be followed");
                 return (tasks, false);
             }
+            let RegisteredThing { id: fleet_id, description, .. } = &followed.registered;
+            let variables = fleet::variables(fleet_id, description).into_iter().map(str::to_owned).collect();
+            let answers = operation == Operation::ObserveProperty && thing.is_read_by_listening(&affordance);
             let way = Way {
-                id,
+                feed: Arc::new(Feed {
+                    source: id,
+                    fleet: thing.is_model().then(|| Fleet { id: fleet_id.clone(), variables }),
+                    affordance: affordance.as_str().into(),
+                    answers: answers.then_some(followed.number),
+                }),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
                 thing: thing.clone(),
                 operation,
-                affordance,
                 // Descriptions need not have an id.
                 gateway: format!("{} {id}", self.own),
                 bindings: self.bindings.clone(),
@@ -197,11 +252,10 @@ impl Followers {
 
 /// From one event or property of a thing to the service.
 struct Way {
-    id: B256,
+    feed: Arc<Feed>,
     mapping: B256,
     thing: Thing,
     operation: Operation,
-    affordance: String,
     gateway: String,
     bindings: Arc<Bindings>,
     arrivals: mpsc::Sender<Arrived>,
@@ -213,10 +267,10 @@ impl Way {
     /// Follows until the service ends, or until nothing but another description or configuration can help. Whatever comes from
     /// outside, as a refusal or a packet that is none, is no reason to give up.
     async fn follow(self) {
-        let Self { bindings, thing, operation, affordance, gateway, .. } = &self;
+        let Self { bindings, thing, operation, feed, gateway, .. } = &self;
         let (mut trouble, mut link) = (Trouble::default(), Link::default());
         loop {
-            let messages = match bindings.subscribe(thing, *operation, affordance, gateway).await {
+            let messages = match bindings.subscribe(thing, *operation, &feed.affordance, gateway).await {
                 Ok(messages) => messages,
                 Err(failure) => return self.warn(&failure, &mut trouble),
             };
@@ -234,14 +288,18 @@ impl Way {
             match next {
                 Ok(message) => {
                     if std::mem::take(trouble).0.is_some() {
-                        self.status.heard(self.id, Some(&self.affordance));
+                        self.status.heard(self.feed.source, Some(&self.feed.affordance));
                     }
                     let arrived = Arrived {
-                        thing: self.id,
-                        body: Bytes(message.body),
+                        thing: self.feed.source,
+                        feed: self.feed.clone(),
+                        variables: message.variables,
+                        loss: message.loss,
+                        // A part of the connection's buffer would keep all of it.
+                        body: Bytes::copy_from_slice(&message.body),
                         delivery: message.delivery,
                         missed: link.heard(self.status.head(), Instant::now()),
-                        mapping: self.mapping,
+                        mapping: if message.is_death { OFFLINE_MAPPING } else { self.mapping },
                         receipt: message.receipt,
                     };
                     if self.arrivals.send(arrived).await.is_err() {
@@ -249,8 +307,9 @@ impl Way {
                     }
                 }
                 Err(failure) => {
-                    // One message that is too large says nothing about the link: else whoever writes to a topic could have others doubted.
-                    if failure.code != FailureCode::TooLarge {
+                    // One message that cannot be taken says nothing about the link: else whoever writes to a topic could have others doubted.
+                    if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed | FailureCode::NotAllowed)
+                    {
                         link.lost(Instant::now());
                     }
                     self.warn(&failure, trouble);
@@ -262,9 +321,9 @@ impl Way {
 
     fn warn(&self, failure: &Failure, trouble: &mut Trouble) {
         if trouble.is_new(&failure.to_string(), Instant::now()) {
-            let (thing, affordance) = (self.id, &self.affordance);
+            let (thing, affordance) = (self.feed.source, &*self.feed.affordance);
             tracing::warn!(%thing, affordance, %failure, "a thing cannot be followed");
-            self.status.lost(Unheard { thing, affordance: affordance.clone(), reason: failure.to_string() });
+            self.status.lost(Unheard { thing, affordance: affordance.to_owned(), reason: failure.to_string() });
         }
     }
 }
@@ -310,166 +369,4 @@ where
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::{net::IpAddr, pin::Pin};
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-    #[test]
-    fn a_trouble_is_told_once_until_it_is_another_or_lasts() {
-        let (mut trouble, start) = (Trouble::default(), Instant::now());
-        assert!(trouble.is_new("refused", start));
-        assert!(!trouble.is_new("refused", start + SAME_TROUBLE_AGAIN - Duration::from_millis(1)));
-        assert!(trouble.is_new("refused", start + SAME_TROUBLE_AGAIN));
-        assert!(trouble.is_new("unreachable", start));
-        assert!(trouble.is_new("refused", start));
-    }
-
-    /// A node that never answers.
-    struct Silent;
-
-    #[async_trait::async_trait]
-    impl crate::service::NodeRpc for Silent {
-        async fn call(&self, method: &'static str, _: serde_json::Value) -> Result<serde_json::Value, GatewayError> {
-            match method {
-                "eth_chainId" => Ok("0x1".into()),
-                _ => std::future::pending().await,
-            }
-        }
-
-        async fn news(&self) {}
-    }
-
-    fn followers() -> (Followers, FollowerEvents) {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("gateway.toml");
-        std::fs::write(&file, "").unwrap();
-        let bindings = Bindings::new(crate::GatewayConfig::read(&file).unwrap(), crate::SystemResolver).unwrap();
-        Followers::new(Address::repeat_byte(1), Arc::new(bindings), StatusBoard::default())
-    }
-
-    #[tokio::test]
-    async fn a_new_search_ends_the_one_before() {
-        let chain = Chain::open(Arc::new(Silent)).await.unwrap();
-        let (mut followers, _events) = followers();
-        followers.look_for_all(chain.clone());
-        let first = followers.search.clone().unwrap();
-        tokio::task::yield_now().await;
-        assert!(!first.is_finished());
-        followers.look_for_all(chain);
-        while !first.is_finished() {
-            tokio::task::yield_now().await;
-        }
-        assert!(!followers.search.unwrap().is_finished());
-    }
-
-    #[tokio::test]
-    async fn what_there_was_no_room_for_is_followed_when_there_is() {
-        let (mut followers, _events) = followers();
-        let registered = |events: usize| {
-            let form = r#"{"forms": [{"href": "mqtt://broker.test/door"}]}"#;
-            let events: Vec<String> = (0..events).map(|number| format!(r#""e{number}": {form}"#)).collect();
-            let description = format!(
-                r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "title": "t", "security": "none",
-                "securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "events": {{{}}}}}"#,
-                events.join(", ")
-            );
-            Some(RegisteredThing { description, gateways: vec![Address::repeat_byte(1)], voucher: Voucher::None })
-        };
-        let [second, third] = [1, 2].map(B256::repeat_byte);
-        let first = |number: usize| B256::left_padding_from(&number.to_be_bytes());
-        (1..FOLLOWED_MAX).for_each(|number| followers.set(first(number), registered(1)));
-        followers.set(second, registered(2));
-        followers.set(third, registered(1));
-        let tasks = |followers: &Followers, id: B256| followers.things[&id].tasks.len();
-        assert_eq!((tasks(&followers, second), tasks(&followers, third)), (1, 0));
-        followers.set(second, registered(2));
-        assert_eq!(followers.len(), FOLLOWED_MAX);
-        followers.set(first(1), None);
-        assert_eq!((tasks(&followers, second), tasks(&followers, third)), (2, 0));
-        followers.set(first(2), None);
-        assert_eq!((tasks(&followers, second), tasks(&followers, third)), (2, 1));
-        followers.set(second, registered(2));
-        assert_eq!(followers.len(), FOLLOWED_MAX, "nothing is followed twice");
-    }
-
-    #[tokio::test]
-    async fn a_question_that_fails_in_passing_is_asked_again() {
-        let asked = std::cell::Cell::new(0);
-        let answered_at = |number: usize| {
-            asked.set(asked.get() + 1);
-            let busy = || GatewayError::Node { method: "pervade_getThing", reason: "busy".to_owned() };
-            std::future::ready(if asked.get() >= number { Ok(()) } else { Err(busy()) })
-        };
-        let pauses = [Duration::from_millis(1); 2];
-        assert!(patiently(&pauses, || answered_at(3)).await.is_ok());
-        asked.set(0);
-        assert!(patiently(&pauses, || answered_at(4)).await.is_err());
-        assert_eq!(asked.get(), 3, "others wait");
-    }
-
-    #[tokio::test]
-    async fn what_a_broker_does_is_tried_again_and_what_the_operator_forbids_is_not() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let board = StatusBoard::default();
-        let (asked, mut looked) = mpsc::unbounded_channel();
-        let thing = |host: &str| {
-            format!(
-                r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "urn:t", "title": "t", "security": "none",
-                "securityDefinitions": {{"none": {{"scheme": "nosec"}}}},
-                "events": {{"e": {{"forms": [{{"href": "mqtt://{host}:{port}/door"}}]}}}}}}"#
-            )
-        };
-        let way = |rule: &str| {
-            let folder = tempfile::tempdir().unwrap();
-            let file = folder.path().join("gateway.toml");
-            std::fs::write(&file, format!("{rule}[[alias]]\nhost = 'broker.test'\naddress = '127.0.0.1'\n")).unwrap();
-            let config = crate::GatewayConfig::read(&file).unwrap();
-            Way {
-                id: B256::ZERO,
-                mapping: B256::ZERO,
-                thing: Thing::parse(thing("broker.test").as_bytes()).unwrap(),
-                operation: Operation::SubscribeEvent,
-                affordance: "e".to_owned(),
-                gateway: "g".to_owned(),
-                bindings: Arc::new(Bindings::new(config, Elsewhere(asked.clone())).unwrap()),
-                arrivals: mpsc::channel(1).0,
-                pause: Duration::from_millis(1),
-                status: board.clone(),
-            }
-        };
-        // Nothing is allowed: it ends.
-        way("").follow().await;
-        assert!(board.get().unheard[0].reason.contains("allow list"));
-        let allowed = format!("[[allow]]\nscheme = 'mqtt'\nhost = 'broker.test'\nport = {port}\npath = '/**'\n");
-        let following = tokio::spawn(way(&allowed).follow());
-        // Of MQTT 5: "not authorized", then a welcome and a packet that is none; each twice, and once more to see it tried again.
-        const REFUSAL: &[u8] = &[0x20, 3, 0, 0x87, 0];
-        const NONSENSE: &[u8] = &[0x20, 3, 0, 0, 0, 0x00, 0];
-        for answer in [REFUSAL, REFUSAL, NONSENSE, NONSENSE, REFUSAL] {
-            let (mut broker, _) = listener.accept().await.unwrap();
-            let _ = broker.read(&mut [0; 256]).await.unwrap();
-            broker.write_all(answer).await.unwrap();
-        }
-        following.abort();
-        // An address that is forbidden now may be another tomorrow.
-        let mut elsewhere = way(&allowed.replace("broker.test", "elsewhere.test"));
-        elsewhere.thing = Thing::parse(thing("elsewhere.test").as_bytes()).unwrap();
-        let following = tokio::spawn(elsewhere.follow());
-        for _ in 0..2 {
-            looked.recv().await.unwrap();
-        }
-        following.abort();
-    }
-
-    /// Names lead to a network at home, and who looks is told.
-    struct Elsewhere(mpsc::UnboundedSender<String>);
-
-    impl crate::Resolve for Elsewhere {
-        fn resolve(&self, name: String) -> Pin<Box<dyn Future<Output = std::io::Result<Vec<IpAddr>>> + Send + '_>> {
-            self.0.send(name).unwrap();
-            Box::pin(async { Ok(vec![IpAddr::from([192, 168, 1, 1])]) })
-        }
-    }
-}
+mod tests;

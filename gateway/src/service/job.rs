@@ -2,7 +2,7 @@
 use super::{
     agreement::{Settlement, Standing, Words, judge, proof},
     attempt::{Evidence, Outcome},
-    chain::{Request, RequestOperation},
+    chain::{Request, RequestOperation, Status},
     limits::{REPORT_AGAIN, SPEAK_AGAIN, TAKEOVER, WINDOW_SECONDS, WINDOW_SECONDS_LEFT_MIN},
     rotation::{self, Window},
     word::Word,
@@ -152,7 +152,7 @@ impl Job {
             self.attempted = Some(window.index);
             actions.push(Action::Attempt(window.attempt()));
         }
-        if self.is_offline && !self.custody_taken && self.request.status == "pending" {
+        if self.is_offline && !self.custody_taken && self.request.status == Status::Pending {
             self.custody_taken = true;
             actions.push(Action::Custody);
         }

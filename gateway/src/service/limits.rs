@@ -41,7 +41,7 @@ pub const LOOK_PERIOD: Duration = Duration::from_millis(1);
 /// Wait before a node that does not answer is asked again.
 pub const NODE_RETRY: Duration = Duration::from_secs(1);
 /// Longest answer of a node over HTTP, bytes: a page of requests with inputs of 8 KiB as hex.
-pub const NODE_ANSWER_BYTES_MAX: usize = 64 << 20;
+pub const NODE_ANSWER_BYTES_MAX: u32 = 64 << 20;
 /// Longest wait for an answer of a node over HTTP.
 pub const NODE_ANSWER_TIME: Duration = Duration::from_secs(10);
 /// Blocks whose logs are read at once; a gateway that is further behind lists what is open instead.
@@ -94,8 +94,19 @@ pub const DOUBTFUL_AFTER_FAILURE: Duration = Duration::from_secs(2 * 60);
 pub const UNACKNOWLEDGED_BLOCKS: u64 = 64;
 /// Troubles with messages of things that are counted; beyond them the oldest is forgotten.
 pub const REFUSALS_SHOWN_MAX: usize = 64;
-/// Messages whose first arrival is remembered: 64 bytes and the time of each.
-pub const FIRST_HEARD_MAX: usize = 16_384;
+/// Last values of things that are remembered, bytes.
+pub const LAST_HEARD_BYTES_MAX: usize = 64 << 20;
+/// Devices of fleets of which it is remembered whether they are enrolled: some 200 bytes each.
+pub const INSTANCES_MAX: u32 = 262_144;
+/// So long the messages of a new device wait for the block that enrolls it.
+pub const ENROLL_TIME: Duration = Duration::from_secs(20);
+/// Devices that are shown as waiting to be enrolled; others take their places.
+pub const WAITING_SHOWN_MAX: usize = 1_024;
+/// Messages of a batch that more gateways must bring.
+pub const QUORUM_MESSAGES_MAX: usize = 32;
+/// Gas that each of them gets beyond the estimate: whoever completes a quorum pays for reading and keeping the message, and an estimate
+/// cannot tell who that will be.
+pub const QUORUM_MESSAGE_GAS: u64 = 1_000_000;
 /// Subscriptions: each holds a connection.
 pub const FOLLOWED_MAX: usize = 1_024;
 /// Between questions for a thing that the node does not answer: it may be busy, or start again. Then the next thing has its turn.

@@ -1,7 +1,10 @@
 //! [`Mailbox`]: messages of things on their way to the chain. Each is held, and not acknowledged to whoever delivered it,
 //! until a block has it, or has refused it for good.
 use super::{
-    limits::{BATCH_BYTES_MAX, MAILBOX_MAX, REFUSED_AGAIN, REFUSED_TRIES, RIVALS_MAX, TAKEOVER, TOO_EARLY_AGAIN},
+    limits::{
+        BATCH_BYTES_MAX, MAILBOX_MAX, QUORUM_MESSAGES_MAX, REFUSED_AGAIN, REFUSED_TRIES, RIVALS_MAX, TAKEOVER,
+        TOO_EARLY_AGAIN,
+    },
     link::Since,
     rotation,
 };
@@ -35,6 +38,10 @@ struct Held {
     doubt: Option<Doubt>,
     /// keccak256 of the payload, if this gateway vouches for the message.
     vouched: Option<B256>,
+    /// The thing, or its fleet if that has a gateway vouch for it.
+    source: B256,
+    /// More gateways must bring it.
+    needs_quorum: bool,
     sent: bool,
     /// A transaction that had it failed.
     failed: bool,
@@ -74,6 +81,8 @@ pub(crate) struct Batch {
     pub(crate) messages: Vec<IThings::Message>,
     /// A transaction with one of them has failed.
     pub(crate) is_retried: bool,
+    /// How many of them more gateways must bring.
+    pub(crate) of_quorum: usize,
 }
 
 /// What became of a message that the chain skipped.
@@ -121,6 +130,8 @@ impl Mailbox {
             due,
             doubt: (doubtful || place > 0).then_some(Doubt::Sent),
             vouched: None,
+            source: key.0,
+            needs_quorum: false,
             sent: false,
             failed: false,
             refused: 0,
@@ -143,17 +154,17 @@ impl Mailbox {
     }
 
     /// Holds a message that this gateway vouches for, the next one of its thing's under its number. It is sent when the gateways before
-    /// this one, `place` of them, have had their time.
+    /// this one, `place` of them, have had their time; without a place all send it at once.
     pub(crate) fn vouch(
         &mut self,
         message: IThings::Message,
         receipt: Receipt,
-        place: u32,
+        (source, place): (B256, Option<u32>),
         (now, doubt): (Instant, Option<Doubt>),
     ) {
         let payload = keccak256(&message.payload);
         // Delivered again over another connection, while it is here.
-        if matches!(doubt, Some(Doubt::Again(_)))
+        if matches!(doubt, Some(Doubt::Again(_) | Doubt::Retained))
             && let Some(held) = self.vouched_for(message.thing, payload).min_by_key(|held| held.receipts.len())
         {
             held.receipts.push(receipt);
@@ -162,9 +173,11 @@ impl Mailbox {
         let held = Held {
             receipts: vec![receipt],
             rivals: VecDeque::new(),
-            due: later(now, TAKEOVER.saturating_mul(place)),
+            due: later(now, TAKEOVER.saturating_mul(place.unwrap_or_default())),
             doubt,
             vouched: Some(payload),
+            source,
+            needs_quorum: place.is_none(),
             sent: false,
             failed: false,
             refused: 0,
@@ -188,6 +201,11 @@ impl Mailbox {
     /// A message that is held.
     pub(crate) fn message(&self, key: Key) -> Option<&IThings::Message> {
         self.held.get(&key).map(|held| &held.message)
+    }
+
+    /// Whose settings hold for a message: its thing's, or those of that one's fleet.
+    pub(crate) fn source(&self, key: Key) -> B256 {
+        self.held.get(&key).map_or(key.0, |held| held.source)
     }
 
     /// A block has the message: it is acknowledged, and so is whatever else came under its number.
@@ -287,16 +305,17 @@ impl Mailbox {
     /// The next batch, of at most so many messages: those that have waited longest, whichever things they are of.
     pub(crate) fn batch(&self, now: Instant, messages_max: usize) -> Batch {
         let mut bytes = 0usize;
-        let mut batch = Batch { messages: Vec::new(), is_retried: false };
+        let mut batch = Batch { messages: Vec::new(), is_retried: false, of_quorum: 0 };
         let is_due = |held: &&Held| !held.sent && held.doubt.is_none() && held.due <= now;
         let mut due: Vec<&Held> = self.held.values().filter(is_due).collect();
         due.sort_by_key(|held| held.due);
         for held in due.into_iter().take(messages_max.min(BATCH_MESSAGES_MAX)) {
             bytes = bytes.saturating_add(encoded_bytes(&held.message));
-            if !batch.messages.is_empty() && bytes > BATCH_BYTES_MAX {
+            if !batch.messages.is_empty() && bytes > BATCH_BYTES_MAX || batch.of_quorum >= QUORUM_MESSAGES_MAX {
                 break;
             }
             batch.messages.push(held.message.clone());
+            batch.of_quorum = batch.of_quorum.saturating_add(held.needs_quorum.into());
             batch.is_retried |= held.failed;
         }
         batch

@@ -25,11 +25,11 @@ mod attempt;
 mod chain;
 mod clock;
 mod envelope;
-mod first_heard;
 mod followers;
 mod funds;
 mod job;
 mod keys;
+mod last_heard;
 pub mod limits;
 mod link;
 mod mailbox;
@@ -44,7 +44,10 @@ mod transactions;
 mod word;
 
 pub use node::{HttpNode, NodeRpc, result};
-pub use status::{AttemptFailure, GatewayStatus, MessageRefusal, StatusBoard, Unheard, describe_metrics};
+pub use refusals::refusal;
+pub use status::{
+    AttemptFailure, GatewayStatus, MessageRefusal, StatusBoard, Unheard, WaitingDevice, describe_metrics,
+};
 pub use word::Word;
 
 use crate::Bindings;

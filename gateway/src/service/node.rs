@@ -2,16 +2,21 @@
 use super::limits::{NODE_ANSWER_BYTES_MAX, NODE_ANSWER_TIME, POLL};
 use crate::{GatewayError, error::innermost};
 use async_trait::async_trait;
-use serde_json::{Value, json};
+use jsonrpsee::{
+    core::{ClientError, client::ClientT},
+    http_client::HttpClient,
+    types::{ErrorObject, Response, ResponsePayload},
+};
+use serde_json::{Value, value::RawValue};
 
 /// A node's JSON-RPC.
 #[async_trait]
 pub trait NodeRpc: Send + Sync + 'static {
-    /// Calls a method.
+    /// Calls a method with a list of parameters.
     ///
     /// # Errors
     /// [`GatewayError::Node`] without an answer; [`GatewayError::Refused`] for an error object.
-    async fn call(&self, method: &'static str, params: Value) -> Result<Value, GatewayError>;
+    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError>;
 
     /// Waits until there may be news, or for a while.
     async fn news(&self);
@@ -21,45 +26,36 @@ pub trait NodeRpc: Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub struct HttpNode {
     url: String,
-    client: reqwest::Client,
+    client: HttpClient,
 }
 
 impl HttpNode {
     /// The node at `url`, `http://host:port`.
     ///
     /// # Errors
-    /// [`GatewayError::Node`] if there can be no HTTP client.
+    /// [`GatewayError::Node`] if that is no such URL.
     pub fn new(url: impl Into<String>) -> Result<Self, GatewayError> {
-        let client = reqwest::Client::builder().timeout(NODE_ANSWER_TIME).build();
-        let client = client.map_err(|error| GatewayError::Node { method: "connect", reason: error.to_string() })?;
-        Ok(Self { url: url.into(), client })
-    }
-
-    /// Posts a call; what comes back is JSON.
-    async fn post(&self, method: &'static str, body: &Value) -> Result<Value, GatewayError> {
-        let failed = |reason: String| GatewayError::Node { method, reason };
-        let sent = self.client.post(&self.url).json(body).send().await;
-        let mut response = sent.map_err(|error| {
-            let advice =
-                if error.is_connect() { ": is the node running, and does it serve HTTP (--http) there?" } else { "" };
-            failed(format!("{}: {}{advice}", self.url, innermost(&error)))
-        })?;
-        let mut bytes = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| failed(error.to_string()))? {
-            if bytes.len().saturating_add(chunk.len()) > NODE_ANSWER_BYTES_MAX {
-                return Err(failed(format!("the answer is longer than {NODE_ANSWER_BYTES_MAX} bytes")));
-            }
-            bytes.extend_from_slice(&chunk);
-        }
-        serde_json::from_slice(&bytes).map_err(|_| failed("the answer is no JSON".to_owned()))
+        let url = url.into();
+        let client = HttpClient::builder().request_timeout(NODE_ANSWER_TIME).max_response_size(NODE_ANSWER_BYTES_MAX);
+        let failed = |error| GatewayError::Node { method: "connect", reason: format!("{url}: {error}") };
+        Ok(Self { client: client.build(&url).map_err(failed)?, url })
     }
 }
 
 #[async_trait]
 impl NodeRpc for HttpNode {
-    async fn call(&self, method: &'static str, params: Value) -> Result<Value, GatewayError> {
-        let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        result(method, self.post(method, &body).await?)
+    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
+        let params = match params {
+            Value::Array(list) => list,
+            one => vec![one],
+        };
+        self.client.request(method, params).await.map_err(|error| match error {
+            ClientError::Call(error) => refused(method, &error),
+            error => {
+                let advice = "is the node running, and does it serve HTTP (--http) there?";
+                GatewayError::Node { method, reason: format!("{}: {}: {advice}", self.url, innermost(&error)) }
+            }
+        })
     }
 
     async fn news(&self) {
@@ -71,11 +67,14 @@ impl NodeRpc for HttpNode {
 ///
 /// # Errors
 /// [`GatewayError::Refused`] if it is an error.
-pub fn result(method: &'static str, mut answer: Value) -> Result<Value, GatewayError> {
-    if let Some(error) = answer.get("error").filter(|error| !error.is_null()) {
-        let code = error.get("code").and_then(Value::as_i64).unwrap_or_default();
-        let message = error.get("message").and_then(Value::as_str).unwrap_or("an error without message");
-        return Err(GatewayError::Refused { method, code, message: message.to_owned() });
+pub fn result(method: &'static str, answer: &RawValue) -> Result<Box<RawValue>, GatewayError> {
+    let answer = serde_json::from_str::<Response<'_, Box<RawValue>>>(answer.get());
+    match answer.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?.payload {
+        ResponsePayload::Success(result) => Ok(result.into_owned()),
+        ResponsePayload::Error(error) => Err(refused(method, &error)),
     }
-    Ok(answer.get_mut("result").map(Value::take).unwrap_or_default())
+}
+
+fn refused(method: &'static str, error: &ErrorObject<'_>) -> GatewayError {
+    GatewayError::Refused { method, code: error.code().into(), message: error.message().to_owned() }
 }

@@ -47,7 +47,7 @@ mod tests {
 
     #[async_trait]
     impl NodeRpc for Node {
-        async fn call(&self, method: &'static str, _: Value) -> Result<Value, GatewayError> {
+        async fn call(&self, method: &'static str, _: Value) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
             let key =
                 [&[0xa4, 1, 1, 3, 0x27, 0x20, 6, 0x21, 0x58, 0x20][..], self.0.verifying_key().as_bytes()].concat();
             let provider = IContractDatabase::providerOfReturn {
@@ -57,11 +57,12 @@ mod tests {
                 keys: vec![key.into()],
                 policy: Bytes::new(),
             };
-            Ok(match method {
+            let answer = match method {
                 "eth_chainId" => json!("0x1"),
                 "eth_call" => json!(Bytes::from(IContractDatabase::providerOfCall::abi_encode_returns(&provider))),
                 _ => json!({ "number": "0x1", "timestamp": "0x1" }),
-            })
+            };
+            Ok(serde_json::value::to_raw_value(&answer).unwrap())
         }
 
         async fn news(&self) {}
@@ -92,7 +93,7 @@ mod tests {
             deadline: U64::from(9),
             max_attempts: 1,
             max_result_bytes: 1_024,
-            status: "pending".into(),
+            status: crate::service::chain::Status::Pending,
             gateways: Vec::new(),
             provider: Some(B256::ZERO),
             content: None,

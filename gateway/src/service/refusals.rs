@@ -30,6 +30,18 @@ impl Refusals {
     }
 }
 
+/// Why the chain does not take a message, by the codes of `publishBatch`.
+pub fn refusal(code: u16) -> &'static str {
+    match code {
+        1 => "no thing is registered with this id",
+        2 => "it was published before",
+        3 => "it was observed in the future",
+        4 => "its signature is not the thing's, or the thing's owner lets this gateway not vouch",
+        5 => "its mapping does not read the payload, or reads a time in the future from it (see its `zone`)",
+        _ => "it is too long",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

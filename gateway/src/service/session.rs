@@ -1,18 +1,19 @@
 //! [`Session`]: the service's work as long as its node answers; [`Work`]: what outlives a node that does not.
 mod blocks;
+mod fleets;
 mod messages;
 mod sending;
 mod signatures;
 
 use super::{
     attempt::{Outcome, attempt},
-    chain::{Chain, Head},
+    chain::{Chain, Head, RequestOperation},
     clock::{ChainClock, host_seconds},
-    first_heard::FirstHeard,
     followers::{FollowerEvents, Followers},
     funds::Funds,
     job::{Action, Moment},
     keys::Keys,
+    last_heard::{Heard, LastHeard},
     limits::{ARRIVED_MAX, BUSY_POLL, IDLE, LIST_AGAIN, LOOK_PERIOD, NODE_RETRY},
     mailbox::{Key, Mailbox},
     node::NodeRpc,
@@ -25,6 +26,7 @@ use super::{
 use crate::{Bindings, GatewayError};
 use alloy_primitives::{Address, B256, U256};
 use alloy_signer_local::PrivateKeySigner;
+use fleets::Fleets;
 use messages::MessageGas;
 use signatures::Signed;
 use std::{
@@ -42,6 +44,7 @@ const WORDS_PAGE: usize = 256;
 enum Purpose {
     Report,
     Custody,
+    Enroll,
     Publish(Vec<Key>),
 }
 
@@ -67,7 +70,8 @@ pub(super) struct Work {
     unproven: VecDeque<Signed>,
     mailbox: Mailbox,
     refusals: Refusals,
-    first_heard: FirstHeard,
+    last_heard: LastHeard,
+    fleets: Fleets,
     /// Of the messages that this gateway vouches for: they count up, and about with the time, so that none is used again after a restart.
     last_number: u64,
     funds: Funds,
@@ -88,7 +92,8 @@ impl Work {
             unproven: VecDeque::new(),
             mailbox: Mailbox::default(),
             refusals: Refusals::default(),
-            first_heard: FirstHeard::default(),
+            last_heard: LastHeard::default(),
+            fleets: Fleets::default(),
             last_number: 0,
             funds: Funds::default(),
         }
@@ -149,6 +154,7 @@ impl Session {
         session.list_requests(work).await?;
         // Blocks of the meantime are not looked at: what they have is asked for.
         work.mailbox.doubt_all(now);
+        work.fleets.forget();
         work.followers.look_for_all(session.chain.clone());
         session.status.update(|status| {
             status.problem.clear();
@@ -169,9 +175,10 @@ impl Session {
     /// Waits for something to happen, and does what follows from it.
     pub(super) async fn step(&mut self, work: &mut Work) -> Result<(), GatewayError> {
         let (mut ended, mut arrived) = (Vec::new(), Vec::new());
-        let room = work.mailbox.room().min(ARRIVED_MAX).saturating_sub(work.signed.len());
+        let room =
+            work.mailbox.room().saturating_sub(work.fleets.len()).min(ARRIVED_MAX).saturating_sub(work.signed.len());
         let pause = match self.transactions.waiting() {
-            _ if !work.signed.is_empty() => Duration::ZERO,
+            _ if !work.signed.is_empty() || work.fleets.has_work() => Duration::ZERO,
             0 => IDLE,
             _ => BUSY_POLL,
         };
@@ -187,12 +194,16 @@ impl Session {
         while let Some(done) = work.running.try_join_next() {
             ended.push(done);
         }
+        while let Ok((id, thing)) = work.events.looked_up.try_recv() {
+            work.followers.set(id, thing);
+        }
         while arrived.len() < room
             && let Ok(message) = work.events.arrivals.try_recv()
         {
             arrived.push(message);
         }
         self.receive(work, arrived).await;
+        self.sort_out_fleets(work).await?;
         for done in ended {
             self.attempt_ended(work, done);
         }
@@ -302,8 +313,15 @@ impl Session {
     fn begin(&self, work: &mut Work, id: U256, number: u32) {
         let Some(job) = work.jobs.get(&id) else { return };
         let (chain, bindings, request) = (self.chain.clone(), work.bindings.clone(), job.request.clone());
+        let is_plain_read = request.operation == RequestOperation::ReadProperty
+            && request.input.is_empty()
+            && request.provider.is_none()
+            && !request.agreement.is_of_thing();
+        let is_last =
+            |heard: &&Heard| is_plain_read && heard.feed.is_some_and(|feed| work.followers.still_follows(feed));
+        let heard = work.last_heard.get(&(request.thing, request.affordance.as_str().into())).filter(is_last).cloned();
         work.running.spawn(async move {
-            let outcome = Box::pin(attempt(&chain, &bindings, &request)).await;
+            let outcome = Box::pin(attempt(&chain, &bindings, &request, heard)).await;
             if outcome.is_err() {
                 // The attempt is made again: not at once, where the node is busy or away.
                 tokio::time::sleep(NODE_RETRY).await;
@@ -336,8 +354,12 @@ impl Session {
             self.status.failed(AttemptFailure { request_id: request, attempt, code, reason });
         }
         let mut observed_at_ms = self.clock.milliseconds(Instant::now());
-        if let Some(body) = outcome.retained {
-            observed_at_ms = work.first_heard.retained((job.request.thing, body), observed_at_ms);
+        if let Some(heard) = outcome.heard.clone() {
+            observed_at_ms = observed_at_ms.min(heard.at_ms);
+            if heard.feed.is_none() {
+                let property = (job.request.thing, job.request.affordance.as_str().into());
+                observed_at_ms = work.last_heard.put(property, Heard { at_ms: observed_at_ms, ..heard });
+            }
         }
         job.attempt_done(attempt, &outcome, |code, result| {
             Word::sign(&self.key, self.chain.id, (request, attempt), (code, result), observed_at_ms)
@@ -351,7 +373,8 @@ impl Session {
             status.attempts = work.running.len();
             status.transactions = self.transactions.waiting();
             status.subscriptions = work.followers.len();
-            status.messages = [work.mailbox.len(), work.signed.len(), work.unproven.len()].iter().sum();
+            status.messages =
+                [work.mailbox.len(), work.signed.len(), work.unproven.len(), work.fleets.len()].iter().sum();
         });
     }
 }

@@ -1,10 +1,13 @@
 //! What a gateway shows of itself: `pervade_gatewayStatus`, and its metrics.
-use super::limits::{FAILURES_SHOWN_MAX, REFUSALS_SHOWN_MAX};
+use super::limits::{FAILURES_SHOWN_MAX, REFUSALS_SHOWN_MAX, WAITING_SHOWN_MAX};
 use alloy_primitives::{Address, B256, U256};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
-use serde::Serialize;
-use std::{collections::VecDeque, sync::Arc};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 /// A gateway's state of the moment.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -36,6 +39,21 @@ pub struct GatewayStatus {
     pub refusals: Vec<MessageRefusal>,
     /// Properties and events of things that it should hear and cannot, the newest trouble first.
     pub unheard: VecDeque<Unheard>,
+    /// Devices that speak on the topics of a fleet and are not enrolled, by the names that they would have.
+    pub waiting: BTreeMap<B256, WaitingDevice>,
+}
+
+/// A device that waits for the yes of a fleet's owner.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WaitingDevice {
+    /// The fleet.
+    pub fleet: B256,
+    /// The id that it would have.
+    pub id: String,
+    /// What its topic has for the fleet's variables.
+    pub values: BTreeMap<String, String>,
+    /// How many of its messages were dropped.
+    pub messages: u64,
 }
 
 /// A property or an event of a thing that the gateway cannot follow.
@@ -114,6 +132,25 @@ impl StatusBoard {
     pub(crate) fn heard(&self, thing: B256, affordance: Option<&str>) {
         let is_meant = |known: &Unheard| known.thing == thing && affordance.is_none_or(|name| name == known.affordance);
         self.0.lock().unheard.retain(|known| !is_meant(known));
+    }
+
+    /// Shows a device that is not enrolled.
+    pub(crate) fn waits(&self, thing: B256, mut device: WaitingDevice) {
+        let waiting = &mut self.0.lock().waiting;
+        if waiting.is_empty() {
+            tracing::warn!(id = device.id, "a device is not enrolled: `pervade fleet show` lists those that wait");
+        }
+        device.messages = device.messages.saturating_add(waiting.remove(&thing).map_or(0, |known| known.messages));
+        if waiting.len() >= WAITING_SHOWN_MAX {
+            // Names are hashes: the next one is any one.
+            let next = waiting.range(thing..).chain(&*waiting).next().map(|(other, _)| *other);
+            waiting.remove(&next.unwrap_or_default());
+        }
+        waiting.insert(thing, device);
+    }
+
+    pub(crate) fn enrolled(&self, thing: B256) {
+        self.0.lock().waiting.remove(&thing);
     }
 
     pub(crate) fn failed(&self, failure: AttemptFailure) {

@@ -6,7 +6,7 @@ use crate::{
         patiently, read, thing, write,
     },
 };
-use pervade_gateway::{Bindings, FailureCode, Thing};
+use pervade_gateway::{Bindings, FailureCode, Operation, Thing};
 use rumqttc::v5::{
     AsyncClient, Event, MqttOptions,
     mqttbytes::{QoS, v5::Packet, v5::PublishProperties},
@@ -327,4 +327,45 @@ async fn a_message_that_is_too_large_is_told_and_the_next_one_delivered() {
     seen.sort();
     let too_large = Err((FailureCode::TooLarge, true));
     assert_eq!(seen, [Ok(1), Ok(64 * 1024), too_large, too_large]);
+}
+
+#[tokio::test]
+async fn a_full_queue_and_a_lost_session_are_told() {
+    let mut broker = Broker::open();
+    let (gateway, door) = (gateway(broker.port, ""), at(broker.port, "door", ""));
+    let mut messages = follow(&gateway, &door).await;
+    patiently(|| write(&gateway, &door, "0")).await.unwrap();
+    assert_eq!(message(&mut messages).await.loss, None);
+    drop(messages);
+    // So that it knows the gateway to be away.
+    broker.stop();
+    broker.start();
+    patiently(|| write(&gateway, &door, "0")).await.unwrap();
+    let many =
+        ["-h", "127.0.0.1", "-p", &broker.port.to_string(), "-q", "1", "-t", "door", "-m", "1", "--repeat", "1100"];
+    assert!(Command::new("mosquitto_pub").args(many).status().unwrap().success());
+    let mut messages = follow(&gateway, &door).await;
+    for number in 1..=1_000 {
+        let message = message(&mut messages).await;
+        assert_eq!(message.loss.is_some_and(|loss| loss.contains("max_queued_messages")), number == 1_000);
+        message.receipt.accept();
+    }
+    broker.stop();
+    fs::remove_file(broker.folder.path().join("mosquitto.db")).unwrap();
+    broker.start();
+    patiently(|| write(&gateway, &door, "2")).await.unwrap();
+    assert!(message_that_says(&mut messages, "2").await.loss.unwrap().contains("session"));
+}
+
+#[tokio::test]
+async fn a_fleet_is_followed_only_if_all_its_topics_are_allowed() {
+    let form = format!(r#"{{"href": "mqtt://{HOST}/plant/door-{{{{N}}}}/state"}}"#);
+    let model = format!(r#"{{"@type": "tm:ThingModel", "events": {{"e": {{"forms": [{form}]}}}}}}"#);
+    let model = Thing::parse(model.as_bytes()).unwrap();
+    for (path, is_allowed) in
+        [("/plant/*/state", true), ("/plant/**", true), ("/plant/door-1/state", false), ("/*/*/x", false)]
+    {
+        let gateway = bindings(&allow("mqtt", HOST, 1883).replace("/**", path), Names::none());
+        assert_eq!(gateway.subscribe(&model, Operation::SubscribeEvent, "e", "g").await.is_ok(), is_allowed, "{path}");
+    }
 }

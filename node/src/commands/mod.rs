@@ -123,6 +123,7 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Completions(args) => reference::completions(&args),
         Command::Man(args) => reference::man(&args),
         Command::Thing(command) => thing::run(command),
+        Command::Fleet(command) => thing::fleet::run(command),
         Command::NewContract(args) => new_contract::run(&args),
     }
 }

@@ -18,6 +18,7 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_semantics::{Observation, Property, Said, ValueKind, limits::OBSERVATIONS_MAX, prices as work};
 
 /// A mapping that is ready to read what a thing says.
+#[derive(Clone)]
 pub(crate) struct Reader(Loaded);
 
 impl Reader {

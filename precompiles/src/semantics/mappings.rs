@@ -105,6 +105,7 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Loaded, Precompile
 }
 
 /// A mapping that is ready to run.
+#[derive(Clone)]
 pub(super) struct Loaded {
     pub(super) id: B256,
     pub(super) model: B256,

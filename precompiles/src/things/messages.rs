@@ -5,21 +5,24 @@
 //! relayer pays for the slot.
 use super::{
     IThings, Result, Voucher, custom,
-    observations::{Said, latest_ms},
-    registry::{SEQUENCES, Thing},
+    entry::{SEQUENCES, Thing},
+    observations::{Said, latest_ms, load_reader},
+    quorum::Voter,
     signatures::{digest_in, signed_by},
     triggers, vouching,
 };
-use crate::{Frame, PrecompileError, slots::offset};
+use crate::{Frame, PrecompileError, semantics::Reader, slots::offset};
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::{
     BATCH_MESSAGES_MAX, OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX, THINGS_ADDRESS,
 };
-use pervade_contracts::DeviceMessage;
+use pervade_contracts::{DeviceMessage, OFFLINE_MAPPING};
+use pervade_evidence::PublicKey;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 /// Why a message was not accepted; the numbers of `publishBatch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refusal {
+enum Refusal {
     UnknownThing = 1,
     Replayed = 2,
     Future = 3,
@@ -50,7 +53,7 @@ impl Refusal {
 }
 
 pub(super) fn publish(frame: &mut Frame<'_>, call: IThings::publishCall) -> Result<IThings::publishReturn> {
-    match accept(frame, &call.message)? {
+    match Batch::default().accept(frame, &call.message)? {
         None => Ok(IThings::publishReturn {}),
         Some(refusal) => Err(refusal.error(&call.message)),
     }
@@ -62,8 +65,9 @@ pub(super) fn publish_batch(frame: &mut Frame<'_>, call: IThings::publishBatchCa
         return Err(custom(&IThings::LimitExceeded { what: "messages".to_owned(), limit }));
     }
     let mut codes = Vec::with_capacity(call.messages.len());
+    let mut batch = Batch::default();
     for message in &call.messages {
-        let code = accept(frame, message)?.map_or(0, |refusal| refusal as u16);
+        let code = batch.accept(frame, message)?.map_or(0, |refusal| refusal as u16);
         if code != 0 {
             let (thing, sequence) = (message.thing, message.sequence);
             frame.emit(THINGS_ADDRESS, &IThings::Skipped { thing, sequence, code })?;
@@ -100,67 +104,128 @@ pub(super) fn are_published(frame: &mut Frame<'_>, call: IThings::arePublishedCa
     Ok(published)
 }
 
-/// Nothing is written for a message that is refused.
-fn accept(frame: &mut Frame<'_>, message: &IThings::Message) -> Result<Option<Refusal>> {
-    if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
-        return Ok(Some(Refusal::TooLong));
-    }
-    let Some(thing) = Thing::find(frame, message.thing)? else { return Ok(Some(Refusal::UnknownThing)) };
-    if message.observedAtMs > latest_ms(frame) {
-        return Ok(Some(Refusal::Future));
-    }
-    if message.signature.is_empty() {
-        return vouching::accept(frame, &thing, message);
-    }
-    let (slot, bit) = sequence_bit(frame, &thing, message.sequence)?;
-    let seen = frame.load(THINGS_ADDRESS, slot)?;
-    if !(seen & bit).is_zero() {
-        return Ok(Some(Refusal::Replayed));
-    }
-    let payload_hash = frame.keccak(&message.payload)?;
-    if !is_signed(frame, &thing, message, payload_hash)? {
-        return Ok(Some(Refusal::Signature));
-    }
-    let (thing, sequence) = (message.thing, message.sequence);
-    let Some(said) = read(frame, message, message.observedAtMs)? else { return Ok(Some(Refusal::Payload)) };
-    frame.store(THINGS_ADDRESS, slot, seen | bit)?;
-    frame.emit(THINGS_ADDRESS, &IThings::Published { thing, sequence, payloadHash: payload_hash })?;
-    spread(frame, thing, said.as_ref(), message.observedAtMs, Voucher::Thing)?;
-    Ok(None)
+pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) -> Result<bool> {
+    Ok(Thing::load_any(frame, call.thing)?.is_offline())
 }
 
-/// What a message says; `None`: its mapping refuses it. Without a mapping the payload is bytes, which say nothing but that they
-/// were published.
-pub(super) fn read(
-    frame: &mut Frame<'_>,
-    message: &IThings::Message,
-    observed_at_ms: u64,
-) -> Result<Option<Option<Said>>> {
-    if message.mappingId.is_zero() {
-        return Ok(Some(None));
+/// What the messages of one call have in common is read, and paid for, once.
+#[derive(Default)]
+struct Batch {
+    readers: BTreeMap<B256, Option<Reader>>,
+    keys: BTreeMap<B256, Option<PublicKey>>,
+    /// By the slot of a thing, or of its fleet.
+    voters: BTreeMap<U256, Option<Voter>>,
+}
+
+impl Batch {
+    /// Of a message that is refused nothing is written but a gateway's vote.
+    fn accept(&mut self, frame: &mut Frame<'_>, message: &IThings::Message) -> Result<Option<Refusal>> {
+        if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
+            return Ok(Some(Refusal::TooLong));
+        }
+        let Some(thing) = Thing::find(frame, message.thing)? else { return Ok(Some(Refusal::UnknownThing)) };
+        if message.observedAtMs > latest_ms(frame) {
+            return Ok(Some(Refusal::Future));
+        }
+        match message.signature.is_empty() {
+            true => self.accept_vouched(frame, thing, message),
+            false => self.accept_signed(frame, thing, message),
+        }
     }
-    Ok(Said::read(frame, message.thing, message.mappingId, &message.payload, observed_at_ms)?.map(Some))
+
+    fn accept_signed(
+        &mut self,
+        frame: &mut Frame<'_>,
+        thing: Thing,
+        message: &IThings::Message,
+    ) -> Result<Option<Refusal>> {
+        let (slot, bit) = sequence_bit(frame, &thing, message.sequence)?;
+        let seen = frame.load(THINGS_ADDRESS, slot)?;
+        if !(seen & bit).is_zero() {
+            return Ok(Some(Refusal::Replayed));
+        }
+        let payload_hash = frame.keccak(&message.payload)?;
+        let Some(key) = once(&mut self.keys, message.thing, || thing.key(frame))? else {
+            return Ok(Some(Refusal::Signature));
+        };
+        let digest = digest_in(frame, &DeviceMessage::of(message, thing.generation(), payload_hash))?;
+        if !signed_by(frame, key, digest, &message.signature)? {
+            return Ok(Some(Refusal::Signature));
+        }
+        let Some(said) = self.read(frame, (message, payload_hash), message.observedAtMs)? else {
+            return Ok(Some(Refusal::Payload));
+        };
+        frame.store(THINGS_ADDRESS, slot, seen | bit)?;
+        let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
+        frame.emit(THINGS_ADDRESS, &event)?;
+        spread(frame, (thing, message), said.as_ref(), (message.observedAtMs, Voucher::Thing))?;
+        Ok(None)
+    }
+
+    fn accept_vouched(
+        &mut self,
+        frame: &mut Frame<'_>,
+        thing: Thing,
+        message: &IThings::Message,
+    ) -> Result<Option<Refusal>> {
+        let Some(voter) = *once(&mut self.voters, thing.settings().slot, || vouching::voter(frame, &thing))? else {
+            return Ok(Some(Refusal::Signature));
+        };
+        let payload_hash = frame.keccak(&message.payload)?;
+        let (gateway, sequence) = (frame.call().caller, message.sequence);
+        let event =
+            |voucher| IThings::Vouched { thing: message.thing, payloadHash: payload_hash, gateway, voucher, sequence };
+        let Some(time_ms) = vouching::vote(frame, (&thing, voter), (message, payload_hash))? else {
+            frame.emit(THINGS_ADDRESS, &event(Voucher::None))?;
+            return Ok(None);
+        };
+        let Some(said) = self.read(frame, (message, payload_hash), time_ms)? else { return Ok(Some(Refusal::Payload)) };
+        frame.emit(THINGS_ADDRESS, &event(thing.voucher()))?;
+        spread(frame, (thing, message), said.as_ref(), (time_ms, thing.voucher()))?;
+        Ok(None)
+    }
+
+    /// What a message says; `None`: its mapping refuses it. Without a mapping the payload is bytes, which say nothing but that they
+    /// were published.
+    fn read(
+        &mut self,
+        frame: &mut Frame<'_>,
+        (message, payload_hash): (&IThings::Message, B256),
+        time_ms: u64,
+    ) -> Result<Option<Option<Said>>> {
+        let mapping = message.mappingId;
+        if mapping.is_zero() || mapping == OFFLINE_MAPPING {
+            return Ok(Some(None));
+        }
+        let Some(reader) = once(&mut self.readers, mapping, || load_reader(frame, mapping))? else { return Ok(None) };
+        Ok(Said::read_with(frame, message.thing, reader.clone(), (&message.payload, payload_hash), time_ms)?.map(Some))
+    }
+}
+
+fn once<K: Ord, V>(known: &mut BTreeMap<K, V>, key: K, load: impl FnOnce() -> Result<V>) -> Result<&V> {
+    Ok(match known.entry(key) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => entry.insert(load()?),
+    })
 }
 
 /// Keeps what a message says, and lets those look who watch its thing.
-pub(super) fn spread(
+fn spread(
     frame: &mut Frame<'_>,
-    thing: B256,
+    (mut thing, message): (Thing, &IThings::Message),
     said: Option<&Said>,
-    observed_at_ms: u64,
-    voucher: Voucher,
+    (time_ms, voucher): (u64, Voucher),
 ) -> Result<()> {
-    triggers::published(frame, thing, (observed_at_ms, voucher))?;
+    let offline = message.mappingId == OFFLINE_MAPPING;
+    if offline != thing.is_offline() {
+        thing.set_offline(frame, offline)?;
+        frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: message.thing, offline })?;
+    }
+    let current = (message.thing, thing.generation());
+    triggers::published(frame, current, (time_ms, voucher))?;
     let Some(said) = said else { return Ok(()) };
-    let observations = said.keep(frame, thing, voucher)?;
-    triggers::observe(frame, thing, &observations, voucher)
-}
-
-fn is_signed(frame: &mut Frame<'_>, thing: &Thing, message: &IThings::Message, payload_hash: B256) -> Result<bool> {
-    let Some(key) = thing.key(frame)? else { return Ok(false) };
-    let signed = DeviceMessage::of(message, thing.generation(), payload_hash);
-    let digest = digest_in(frame, &signed)?;
-    signed_by(frame, &key, digest, &message.signature)
+    let observations = said.keep(frame, message.thing, voucher)?;
+    triggers::observe(frame, current, &observations, voucher)
 }
 
 fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {

@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! slot  content
-//! 0     mapping(bytes32 => Thing)                               registry.rs
+//! 0     mapping(bytes32 => Thing)                               entry.rs
 //! 1     uint256 number of triggers; ids count from 1
 //! 2     mapping(uint256 => Trigger)                             triggers.rs
 //! 3     mapping(address => Balance)                             balances.rs
@@ -26,15 +26,20 @@
 //! 16    mapping(address => Quota)                              quotas.rs
 //! 17    mapping(uint64 second => mapping(address => items))    wheel.rs
 //! 18    price of due work                                       price.rs
+//! 19    uint256 number of fleets
+//! 20    mapping(uint256 number => bytes32 fleet)                entry.rs
 //! ```
 mod balances;
 mod description;
+mod entry;
+mod fleets;
 mod geodesy;
 mod messages;
 mod observations;
 mod price;
 mod questions;
 mod queue;
+mod quorum;
 mod quotas;
 mod registry;
 mod requests;
@@ -87,6 +92,8 @@ const OPEN_REQUESTS_OF: U256 = slot(15);
 const QUOTAS: U256 = slot(16);
 const SECONDS: U256 = slot(17);
 const DUE_PRICE: U256 = slot(18);
+const FLEET_COUNT: U256 = slot(19);
+const FLEETS: U256 = slot(20);
 
 /// Gas of a system transaction beside its callback's, at most.
 const CALLBACK_OVERHEAD_GAS_WORST: u64 = INTRINSIC_GAS + CALLBACK_OVERHEAD_GAS;
@@ -117,6 +124,12 @@ impl Precompile for Things {
             abi::thingOfCall::SELECTOR => frame.answer(View, registry::thing_of),
             abi::gatewaysOfCall::SELECTOR => frame.answer(View, registry::gateways_of),
             abi::grantOfCall::SELECTOR => frame.answer(View, registry::grant_of),
+            abi::registerFleetCall::SELECTOR => frame.answer(Write, fleets::register),
+            abi::enrollCall::SELECTOR => frame.answer(Write, fleets::enroll),
+            abi::setAdmissionCall::SELECTOR => frame.answer(Write, fleets::set_admission),
+            abi::admissionOfCall::SELECTOR => frame.answer(View, fleets::admission_of),
+            abi::instancesOfCall::SELECTOR => frame.answer(View, fleets::instances_of),
+            abi::isOfflineCall::SELECTOR => frame.answer(View, messages::is_offline),
             abi::quoteCall::SELECTOR => frame.answer(View, requests::quote),
             abi::requestCall::SELECTOR => frame.answer(Payable, requests::request),
             abi::cancelCall::SELECTOR => frame.answer(Write, requests::cancel),

@@ -1,7 +1,9 @@
 //! What the rest of the node asks about things.
 use super::{
-    IThings::{gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall, voucherOfCall},
-    Result, registry,
+    IThings::{gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall},
+    Result,
+    entry::Thing,
+    registry,
     requests::{self as stored, ContentRange, Source},
     tail,
 };
@@ -27,6 +29,10 @@ pub struct ThingRecord {
     pub gateways: Vec<Address>,
     /// `IThings.Voucher`: the least whose word counts as the thing's.
     pub voucher: u8,
+    /// The fleet that it is an instance of.
+    pub fleet: Option<B256>,
+    /// Its last message said that it has gone offline.
+    pub is_offline: bool,
 }
 
 /// A request as it stands.
@@ -75,7 +81,7 @@ pub struct RequestRecord {
 pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
     let found = registry::thing_of(frame, thingOfCall { thing: id })?;
     let gateways = registry::gateways_of(frame, gatewaysOfCall { thing: id })?;
-    let voucher = registry::voucher_of(frame, voucherOfCall { thing: id })?;
+    let entry = Thing::load_any(frame, id)?;
     Ok(ThingRecord {
         id: found.id,
         owner: found.owner,
@@ -84,7 +90,9 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
         key: found.key,
         description: found.description,
         gateways,
-        voucher: voucher as u8,
+        voucher: entry.voucher() as u8,
+        fleet: entry.fleet(),
+        is_offline: entry.is_offline(),
     })
 }
 

@@ -59,6 +59,8 @@ struct ThingJson {
     /// Of its description.
     title: Option<String>,
     owner: Address,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fleet: Option<B256>,
     /// What it said last, by itself or as an answer.
     latest: Option<EntryJson>,
 }
@@ -192,7 +194,14 @@ fn summary(api: &Api, entries: &mut Entries, thing: B256, record: ThingRecord) -
         Some((position, said)) => Some(entries.entry(api, position.block, said)?),
         None => None,
     };
-    Ok(ThingJson { thing, id: record.id, title: title(&record.description), owner: record.owner, latest })
+    Ok(ThingJson {
+        thing,
+        id: record.id,
+        title: title(&record.description),
+        owner: record.owner,
+        fleet: record.fleet,
+        latest,
+    })
 }
 
 /// The title of a Thing Description, if it has one.

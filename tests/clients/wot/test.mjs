@@ -112,15 +112,10 @@ const isWrapped = (name) => name === 'wotpy over MQTT';
 const toWrite = (name, value) => (isWrapped(name) ? { action: 'write', value } : value);
 const toInvoke = (name, input) => (isWrapped(name) ? { input } : input);
 
-const notFollowed = 'gateways follow nothing over HTTP';
 const EXCEPTED = {
-  'node-wot over HTTP: follows a property': notFollowed,
-  'node-wot over HTTP: follows an event': notFollowed,
   'node-wot over CoAP: follows a property': 'it dies when one is observed, github.com/eclipse-thingweb/node-wot/issues/1233',
   'node-wot over CoAP: follows an event': 'it ends each observation at once, github.com/eclipse-thingweb/node-wot/issues/1239',
   'node-wot over MQTT: gets the output of an action': 'it sends none',
-  'wotpy over HTTP: follows a property': notFollowed,
-  'wotpy over HTTP: follows an event': notFollowed,
   'wotpy over MQTT: reads a property': 'it wants a question, which its description does not tell',
   'wotpy over MQTT: gets the output of an action': 'it answers on a topic that its description does not name',
 };
@@ -147,15 +142,14 @@ for (const { name, description } of things) {
     await pervade('thing', 'grant', thing, remote.target, '--operations', 'read,write,invoke');
   });
   await tried('writes a property', () => write(7));
-  await tried('reads a property', async () => {
-    const requestId = await request(thing, READ, 'level');
-    // Over MQTT it is read when the thing tells it next.
-    const { text } = await until('an answer', async () => (await answer(requestId)) ?? (await write(7), undefined));
-    assert.equal(text, '7');
-  });
   await tried('invokes an action', () => invoke(20));
   await tried('gets the output of an action', async () => assert.equal(await invoke(21), '42'));
   await tried('follows a property', () => hears(8, () => write(8)));
+  // Over MQTT the answer is what the thing was last heard to say.
+  await tried('reads a property', async () => {
+    await write(8);
+    assert.equal(await ask(thing, READ, 'level'), '8');
+  });
   await tried('follows an event', async () => {
     await hears(44, () => invoke(22));
     assert.ok(!(await said(thing)).includes(''), 'an event was told that never happened');

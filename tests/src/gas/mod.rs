@@ -9,6 +9,7 @@
 mod company;
 mod database;
 mod evidence;
+mod fleets;
 mod governance;
 mod machine;
 mod semantics;

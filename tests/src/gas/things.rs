@@ -119,6 +119,7 @@ fn sign(signer: &PrivateKeySigner, digest: B256) -> eyre::Result<Bytes> {
 pub(super) fn cases(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
     let mut cases = registry(machine.caller)?;
     cases.extend(messages(machine)?);
+    cases.extend(super::fleets::cases(machine)?);
     cases.extend(requests(machine)?);
     cases.extend(triggers());
     let account = |n: u64| Address::from_word(keccak256(n.to_be_bytes()));

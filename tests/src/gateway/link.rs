@@ -48,6 +48,8 @@ impl Link {
 
 async fn pass(mut near: TcpStream, port: u16, mut states: watch::Receiver<bool>) {
     let Ok(mut far) = TcpStream::connect(("127.0.0.1", port)).await else { return };
+    // A link adds no waits of its own.
+    let _ = (near.set_nodelay(true), far.set_nodelay(true));
     tokio::select! {
         // Who closes first does not matter.
         _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}

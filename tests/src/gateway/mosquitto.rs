@@ -83,15 +83,22 @@ impl Mosquitto {
     /// # Errors
     /// It is not.
     pub async fn publish(&self, topic: &str, messages: Vec<Vec<u8>>) -> eyre::Result<()> {
+        self.publish_each(messages.into_iter().map(|body| (topic.to_owned(), body)).collect()).await
+    }
+
+    /// The same with a topic for each message.
+    ///
+    /// # Errors
+    /// As [`Self::publish`].
+    pub async fn publish_each(&self, messages: Vec<(String, Vec<u8>)>) -> eyre::Result<()> {
         let device = format!("device-{}", self.devices.fetch_add(1, Ordering::Relaxed));
         let mut options = MqttOptions::new(device, "127.0.0.1", self.port);
         options.set_inflight(IN_FLIGHT);
         let (client, mut events) = AsyncClient::new(options, usize::from(IN_FLIGHT));
         let mut waiting = messages.len();
-        let topic = topic.to_owned();
         let sender = tokio::spawn(async move {
-            for body in messages {
-                client.publish(&topic, QoS::AtLeastOnce, false, body).await?;
+            for (topic, body) in messages {
+                client.publish(topic, QoS::AtLeastOnce, false, body).await?;
             }
             Ok::<_, rumqttc::ClientError>(client)
         });

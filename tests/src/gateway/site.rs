@@ -12,7 +12,7 @@ use std::{
 };
 
 /// The topic, or queue, that everything is published to.
-const TOPIC: &str = "site";
+pub(super) const TOPIC: &str = "site";
 /// Longest wait for one thing to happen.
 pub(super) const WAIT: Duration = Duration::from_secs(90);
 /// Before a probe that did not come through is sent again.

@@ -1,19 +1,19 @@
 //! How fast messages and answers come through a gateway.
 use super::{
-    Client, Device, GATEWAY_ARGUMENTS, HttpService, Protocol, Site, allow, gateway_key, now_ms,
-    site::{WAIT, ether},
-    write_gateway,
+    BROKER_HOST, Broker, Client, Device, GATEWAY_ARGUMENTS, HttpService, Protocol, Site, allow, gateway_key, now_ms,
+    site::{TOPIC, WAIT, ether},
+    until, write_gateway,
 };
 use crate::{
     harness::{NodeOptions, RunningNode, dev_account, parse_quantity},
     journey::abi::ISemantics,
     load::usage_of,
 };
-use alloy_primitives::{Bytes, I256, U256, keccak256};
-use alloy_sol_types::{SolCall, SolValue};
-use eyre::ensure;
-use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::IThings;
+use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
+use alloy_sol_types::{SolCall, SolEvent, SolValue};
+use eyre::{bail, ensure};
+use pervade_chainspec::params::{ENROLL_INSTANCES_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{IThings, fleet::instance_name};
 use pervade_evidence::{KeyType, PublicKey, Tally};
 use serde_json::json;
 use std::{
@@ -30,6 +30,8 @@ const POLL: Duration = Duration::from_millis(5);
 const PAGE: usize = 100;
 /// The property that the meter measures.
 const ENERGY: &str = "http://qudt.org/vocab/quantitykind/ActiveEnergy";
+const MODEL: &str = include_str!("../../../contracts/models/energy-meter/model.json");
+const MAPPING: &str = include_str!("../../../contracts/models/energy-meter/tasmota-energy.mapping.json");
 /// Messages that CPU time is stated for.
 const UNIT: f64 = 10_000.0;
 
@@ -44,9 +46,12 @@ alloy_sol_types::sol! {
 /// What is measured.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct ThroughputOptions {
-    /// Messages of a device
-    #[arg(long, default_value_t = 10_000)]
+    /// Messages of each kind
+    #[arg(long, default_value_t = 40_000)]
     pub messages: u64,
+    /// Devices of a fleet, for whose messages the gateway vouches; 0: signed messages only
+    #[arg(long, default_value_t = 10_000)]
+    pub devices: u64,
     /// Requests of a contract, one after the other
     #[arg(long, default_value_t = 50)]
     pub requests: u64,
@@ -56,10 +61,12 @@ pub struct ThroughputOptions {
 }
 
 /// The figures of one run.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct ThroughputReport {
-    /// Messages.
-    pub messages: MessagePace,
+    /// Messages, by their kind.
+    pub messages: Vec<(String, MessagePace)>,
+    /// What checking one signature takes by itself, seconds.
+    pub signature_s: f64,
     /// Requests.
     pub requests: RequestPace,
 }
@@ -73,8 +80,6 @@ pub struct MessagePace {
     pub elapsed: Duration,
     /// Node and gateway meanwhile, seconds.
     pub cpu_s: [f64; 2],
-    /// What checking as many signatures takes by itself, on one core, seconds.
-    pub signatures_s: f64,
 }
 
 /// From a request in a block to its callback in a block.
@@ -92,17 +97,17 @@ pub struct RequestPace {
 
 impl fmt::Display for ThroughputReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let MessagePace { count, elapsed, cpu_s: [node, gateway], signatures_s } = self.messages;
-        let per_unit = |seconds: f64| seconds * UNIT / count as f64;
+        writeln!(f, "| messages | a second | CPU s per 10,000: node | gateway |\n|---|---|---|---|")?;
+        for (kind, MessagePace { count, elapsed, cpu_s }) in &self.messages {
+            let [node, gateway] = cpu_s.map(|seconds| seconds * UNIT / *count as f64);
+            let pace = *count as f64 / elapsed.as_secs_f64();
+            writeln!(f, "| {count} {kind} | {pace:.0} | {node:.2} | {gateway:.2} |")?;
+        }
         writeln!(
             f,
-            "| messages | a second | CPU s per 10,000: node | gateway | signatures alone | signatures a second and core |"
+            "\n10,000 signatures alone take {:.2} CPU s, in the node and in the gateway\n",
+            self.signature_s * UNIT
         )?;
-        writeln!(f, "|---|---|---|---|---|---|")?;
-        let pace = count as f64 / elapsed.as_secs_f64();
-        let [node, gateway, alone] = [node, gateway, signatures_s].map(per_unit);
-        let limit = UNIT / alone;
-        writeln!(f, "| {count} | {pace:.0} | {node:.2} | {gateway:.2} | {alone:.2} | {limit:.0} |\n")?;
         let RequestPace { count, median, longest, period } = self.requests;
         writeln!(f, "| requests | p50, request to callback | longest | block interval |")?;
         writeln!(f, "|---|---|---|---|")?;
@@ -116,44 +121,29 @@ impl fmt::Display for ThroughputReport {
 /// # Errors
 /// A message or an answer does not come.
 pub async fn throughput(folder: &Path, options: ThroughputOptions) -> eyre::Result<ThroughputReport> {
-    let messages = messages(&folder.join("messages"), options.messages).await?;
+    let ThroughputOptions { messages: count, devices, .. } = options;
+    let mut messages = vec![("signed, of one device".to_owned(), signed(&folder.join("signed"), count).await?)];
+    for devices in [1, devices].into_iter().filter(|_| devices > 0) {
+        let pace = vouched(&folder.join(format!("vouched-{}", messages.len())), count, devices).await?;
+        messages.push((format!("vouched, of a fleet of {devices}"), pace));
+    }
+    let signature_s = check_signatures(&Device::new("meter"), 1_000)? / 1_000.0;
     let requests = requests(&folder.join("requests"), options.requests, options.period_ms).await?;
-    Ok(ThroughputReport { messages, requests })
+    Ok(ThroughputReport { messages, signature_s, requests })
 }
 
 /// Signed messages of one device, from a real broker until the chain's latest value is the newest one's.
-async fn messages(folder: &Path, count: u64) -> eyre::Result<MessagePace> {
+async fn signed(folder: &Path, count: u64) -> eyre::Result<MessagePace> {
     let mut site = Site::start(folder, Protocol::Mqtt).await?;
-    let model = include_str!("../../../contracts/models/energy-meter/model.json");
-    let mapping = include_str!("../../../contracts/models/energy-meter/tasmota-energy.mapping.json");
-    let (model, mapping) = site.owner.define(model, mapping).await?;
+    let (model, mapping) = site.owner.define(MODEL, MAPPING).await?;
     let meter = Device::new("meter");
     site.register(&[&meter]).await?;
     // One reading a millisecond, the newest now; the meter has counted one watt-hour in each.
     let first_ms = now_ms() - count;
     let readings: Vec<_> = (1..=count)
-        .map(|reading| {
-            let payload = format!(r#"{{"ENERGY":{{"Total":{}.{:03}}}}}"#, reading / 1_000, reading % 1_000);
-            meter.say(reading, first_ms + reading, mapping, payload.as_bytes())
-        })
+        .map(|n| (TOPIC.to_owned(), meter.say(n, first_ms + n, mapping, &reading(n)).to_string().into_bytes()))
         .collect();
-    let signatures_s = check_signatures(&meter, count)?;
-    let cpu_s = |site: &Site| -> eyre::Result<[f64; 2]> {
-        Ok([usage_of(site.node.pid())?.cpu_s, usage_of(site.gateway.pid())?.cpu_s])
-    };
-    let before = cpu_s(&site)?;
-    let begun = Instant::now();
-    site.publish(&readings).await?;
-    let latest = ISemantics::latestCall { source: meter.id(), subject: meter.id(), model, property: keccak256(ENERGY) };
-    let newest = I256::try_from(count)?;
-    site.owner.wait_for(SEMANTICS_ADDRESS, &latest, ALL_MAX, |found| found.number == newest).await?;
-    // The newest one may have come before others: until the gateway holds none.
-    while site.gateway.status().await?["messages"] != json!(0) {
-        ensure!(begun.elapsed() < ALL_MAX, "the gateway still holds messages after {ALL_MAX:?}");
-        tokio::time::sleep(POLL).await;
-    }
-    let elapsed = begun.elapsed();
-    let after = cpu_s(&site)?;
+    let pace = measure(&site, readings, (meter.id(), model, count)).await?;
     let numbers: Vec<u64> = (1..=count).collect();
     for page in numbers.chunks(PAGE) {
         let calls = page.iter().map(|sequence| {
@@ -164,7 +154,77 @@ async fn messages(folder: &Path, count: u64) -> eyre::Result<MessagePace> {
             ensure!(parse_quantity(&answer?)? == U256::ONE, "message {sequence} is not published");
         }
     }
-    Ok(MessagePace { count, elapsed, cpu_s: [after[0] - before[0], after[1] - before[1]], signatures_s })
+    Ok(pace)
+}
+
+/// The same messages without signatures, of devices that one subscription brings. Each has spoken before.
+async fn vouched(folder: &Path, count: u64, devices: u64) -> eyre::Result<MessagePace> {
+    let mut site = Site::start(folder, Protocol::Mqtt).await?;
+    let (model, mapping) = site.owner.define(MODEL, MAPPING).await?;
+    let form = json!({ "href": format!("mqtt://{BROKER_HOST}:{}", site.link.port), "mqv:filter": "tele/{{N}}/SENSOR" });
+    let thing_model = json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1", "@type": "tm:ThingModel", "title": "Meter {{N}}",
+        "securityDefinitions": { "none": { "scheme": "nosec" } }, "security": "none",
+        "events": { "sensor": { "pervade:mapping": mapping, "forms": [form] } },
+    });
+    let id = "urn:example:meter:{{N}}".to_owned();
+    let fleet = keccak256((site.owner.address(), id.clone()).abi_encode_params());
+    site.owner.things(&IThings::registerFleetCall { id, model: thing_model.to_string().into_bytes().into() }).await?;
+    site.owner.things(&IThings::setVoucherCall { thing: fleet, least: IThings::Voucher::Gateway }).await?;
+    let values: Vec<_> = (0..devices).map(|device| vec![device.to_string()]).collect();
+    let enroll = |some: &[Vec<String>]| IThings::enrollCall { fleet, instances: some.to_vec() };
+    site.owner.call_all(THINGS_ADDRESS, &values.chunks(ENROLL_INSTANCES_MAX).map(enroll).collect::<Vec<_>>()).await?;
+    site.owner.things(&IThings::assignGatewaysCall { thing: fleet, gateways: vec![gateway_key(0).address()] }).await?;
+    let topic = |n: u64| format!("tele/{}/SENSOR", n % devices);
+    let thing = |n: u64| instance_name(fleet, &format!("urn:example:meter:{}", n % devices));
+    until("a first value", async || {
+        site.broker.publish(&topic(0), vec![reading(0)]).await?;
+        Ok(site.owner.view(SEMANTICS_ADDRESS, &latest(thing(0), model)).await.is_ok())
+    })
+    .await?;
+    let say = async |first: u64, last: u64| {
+        measure(&site, (first..=last).map(|n| (topic(n), reading(n))).collect(), (thing(last), model, last)).await
+    };
+    say(1, devices).await?;
+    let head = async || parse_quantity(&site.owner.rpc.call("eth_blockNumber", json!([])).await?);
+    let before: u64 = head().await?.to();
+    let pace = say(devices + 1, devices + count).await?;
+    let mut counted = 0;
+    for block in (before + 1..=head().await?.to()).map(U256::from) {
+        let filter = json!({ "fromBlock": block, "toBlock": block, "topics": [IThings::Vouched::SIGNATURE_HASH] });
+        counted += site.owner.rpc.call("eth_getLogs", json!([filter])).await?.as_array().map_or(0, Vec::len);
+    }
+    ensure!(counted as u64 == count, "blocks have {counted} of {count} messages");
+    Ok(pace)
+}
+
+fn reading(watt_hours: u64) -> Vec<u8> {
+    format!(r#"{{"ENERGY":{{"Total":{}.{:03}}}}}"#, watt_hours / 1_000, watt_hours % 1_000).into_bytes()
+}
+
+fn latest(thing: B256, model: B256) -> ISemantics::latestCall {
+    ISemantics::latestCall { source: thing, subject: thing, model, property: keccak256(ENERGY) }
+}
+
+/// Publishes messages, each to its topic, and waits until a thing's latest value is that of the last one.
+async fn measure(
+    site: &Site,
+    messages: Vec<(String, Vec<u8>)>,
+    (thing, model, newest): (B256, B256, u64),
+) -> eyre::Result<MessagePace> {
+    let Broker::Mosquitto(broker) = &site.broker else { bail!("the broker is not mosquitto") };
+    let cpu_s = || eyre::Ok([usage_of(site.node.pid())?.cpu_s, usage_of(site.gateway.pid())?.cpu_s]);
+    let (count, newest) = (messages.len() as u64, I256::try_from(newest)?);
+    let (before, begun) = (cpu_s()?, Instant::now());
+    broker.publish_each(messages).await?;
+    site.owner.wait_for(SEMANTICS_ADDRESS, &latest(thing, model), ALL_MAX, |found| found.number == newest).await?;
+    // The newest one may have come before others: until the gateway holds none.
+    while site.gateway.status().await?["messages"] != json!(0) {
+        ensure!(begun.elapsed() < ALL_MAX, "the gateway still holds messages after {ALL_MAX:?}");
+        tokio::time::sleep(POLL).await;
+    }
+    let (elapsed, after) = (begun.elapsed(), cpu_s()?);
+    Ok(MessagePace { count, elapsed, cpu_s: [after[0] - before[0], after[1] - before[1]] })
 }
 
 /// Checks as many signatures of the device as the chain does, on one core. Returns how long it took, seconds.

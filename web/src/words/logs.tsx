@@ -40,6 +40,9 @@ function reasonOf(output: Hex): string {
 
 const SENTENCES: Record<string, (args: Arguments) => ComponentChildren> = {
   ThingRegistered: ({ thing, owner }) => <><Thing id={thing} /> is registered and belongs to <Account address={owner} /></>,
+  Enrolled: ({ thing, fleet }) => <><Thing id={thing} /> is an instance of <Thing id={fleet} /></>,
+  AdmissionSet: ({ fleet, places }) => <>Gateways may add {plural(Number(places), "device")} to <Thing id={fleet} /></>,
+  PresenceChanged: ({ thing, offline }) => <><Thing id={thing} /> is {offline ? "offline" : "online again"}</>,
   ThingUpdated: ({ thing }) => <><Thing id={thing} /> has a new description</>,
   ThingTransferred: ({ thing, owner }) => <><Thing id={thing} /> belongs to <Account address={owner} /></>,
   KeyRotated: ({ thing }) => <><Thing id={thing} /> has a new key</>,

@@ -23,7 +23,7 @@ fn request(agreement: Agreement, max_attempts: u8, gateways: &[PrivateKeySigner]
         deadline: U64::from(CREATED + 10_000),
         max_attempts,
         max_result_bytes: 1_024,
-        status: "pending".into(),
+        status: crate::service::chain::Status::Pending,
         gateways: gateways.iter().map(PrivateKeySigner::address).collect(),
         provider: None,
         content: None,
@@ -96,7 +96,7 @@ fn result(bytes: &'static [u8]) -> Outcome {
         code: 0,
         result: Bytes::from_static(bytes),
         evidence: None,
-        retained: None,
+        heard: None,
         transient: false,
         reason: String::new(),
     }
@@ -107,7 +107,7 @@ fn offline() -> Outcome {
         code: 2,
         result: Bytes::new(),
         evidence: None,
-        retained: None,
+        heard: None,
         transient: true,
         reason: "nobody there".into(),
     }

@@ -3,10 +3,11 @@ use super::{Purpose, Session, Work};
 use crate::{
     GatewayError,
     service::{
-        chain::Log,
+        chain::{Log, Status},
         keys::Keys,
         limits::{JOBS_MAX, LOG_BLOCKS_MAX},
         mailbox::Skipped,
+        refusals::refusal,
         status::count_messages,
     },
 };
@@ -29,6 +30,7 @@ impl Session {
             Ok(false) | Err(GatewayError::Refused { .. }) => {
                 self.list_requests(work).await?;
                 self.keys = Keys::default();
+                work.fleets.forget();
                 work.mailbox.doubt_all(Instant::now());
                 work.followers.look_for_all(self.chain.clone());
             }
@@ -61,12 +63,13 @@ impl Session {
             IThings::Vouched::SIGNATURE_HASH,
             IThings::VoucherSet::SIGNATURE_HASH,
             IThings::ThingRegistered::SIGNATURE_HASH,
+            IThings::Enrolled::SIGNATURE_HASH,
             IThings::ThingUpdated::SIGNATURE_HASH,
             IThings::KeyRotated::SIGNATURE_HASH,
             IThings::GatewaysAssigned::SIGNATURE_HASH,
             IThings::ThingRetired::SIGNATURE_HASH,
         ];
-        let mut changed = BTreeSet::new();
+        let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
         for log in self.chain.logs(from, to, &kinds).await? {
             let (Some(kind), Some(subject)) = (log.topics.first().copied(), log.topics.get(1).copied()) else {
                 continue;
@@ -85,13 +88,23 @@ impl Session {
                 }
                 IThings::Vouched::SIGNATURE_HASH => vouched(work, subject, &log),
                 IThings::Skipped::SIGNATURE_HASH => self.skipped(work, subject, &log),
+                IThings::Enrolled::SIGNATURE_HASH => {
+                    self.status.enrolled(subject);
+                    instances.insert(subject);
+                }
+                // All its instances go with it.
+                IThings::ThingRetired::SIGNATURE_HASH if work.followers.has_fleet(subject) => {
+                    work.fleets.forget();
+                    changed.insert(subject);
+                }
                 _ => {
                     changed.insert(subject);
                 }
             }
         }
         self.keys.forget(&changed);
-        work.followers.look_again(self.chain.clone(), changed);
+        changed.union(&instances).for_each(|thing| work.fleets.changed(*thing));
+        work.followers.look_again(self.chain.clone(), &changed - &instances);
         Ok(true)
     }
 
@@ -102,26 +115,15 @@ impl Session {
         }
         let Ok(skipped) = IThings::Skipped::abi_decode_data(&log.data) else { return };
         let (code, sequence) = (skipped.0, sequence(log));
+        let source = work.mailbox.source((thing, sequence));
         match work.mailbox.skipped((thing, sequence), code, Instant::now()) {
             Skipped::Unknown => {}
             Skipped::TooEarly => count_messages("too-early", 1),
             Skipped::ForGood => {
                 count_messages("skipped", 1);
-                work.refusals.count(thing, refusal(code), &self.status, Instant::now());
+                work.refusals.count(source, refusal(code), &self.status, Instant::now());
             }
         }
-    }
-}
-
-/// Why the chain does not take a message, by the codes of `publishBatch`.
-fn refusal(code: u16) -> &'static str {
-    match code {
-        1 => "no thing is registered with this id",
-        2 => "it was published before",
-        3 => "it was observed in the future",
-        4 => "its signature is not the thing's, or the thing's owner lets this gateway not vouch",
-        5 => "its mapping does not read the payload, or reads a time in the future from it (see its `zone`)",
-        _ => "it is too long",
     }
 }
 
@@ -148,7 +150,7 @@ fn status_changed(work: &mut Work, id: U256, log: &Log) {
         Some(Ok(IThings::Status::Pending)) => {}
         Some(Ok(IThings::Status::Queued)) => {
             if let Some(job) = work.jobs.get_mut(&id) {
-                job.request.status = "queued".to_owned();
+                job.request.status = Status::Queued;
             }
         }
         _ => {

@@ -3,12 +3,16 @@ use super::{Purpose, Session, Work, signatures::Signed};
 use crate::{
     Delivery, GatewayError,
     service::{
-        chain::{Log, Voucher},
+        chain::{BUSY, Compared, Log, Voucher},
         clock::host_seconds,
         envelope,
         followers::Arrived,
         funds::Funds,
-        limits::{DOUBTFUL_AFTER_START, FUTURE_MAX, PUBLISH_TIME, UNACKNOWLEDGED_BLOCKS, VOUCHED_BLOCKS_MAX},
+        last_heard::Heard,
+        limits::{
+            DOUBTFUL_AFTER_START, FUTURE_MAX, PUBLISH_TIME, QUORUM_MESSAGE_GAS, UNACKNOWLEDGED_BLOCKS,
+            VOUCHED_BLOCKS_MAX,
+        },
         link::Since,
         mailbox::{Batch, Doubt, Key, place_to_vouch},
         status::count_messages,
@@ -18,7 +22,7 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, PAYLOAD_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, OFFLINE_MAPPING};
 use std::time::Instant;
 
 /// Why a message is not even brought to the chain.
@@ -28,16 +32,31 @@ impl Session {
     /// Takes messages that have come since the last look.
     pub(super) async fn receive(&mut self, work: &mut Work, arrived: Vec<Arrived>) {
         for arrived in arrived {
-            self.read(work, arrived);
+            let feed = arrived.feed.clone();
+            if let Some(reason) = arrived.loss {
+                count_messages("after-loss", 1);
+                work.refusals.count(feed.source, reason, &self.status, Instant::now());
+            }
+            match &feed.fleet {
+                Some(fleet) => self.receive_of_fleet(work, fleet, arrived),
+                None => self.read(work, arrived),
+            }
             // Reading long messages takes a while: others have their turn.
-            tokio::task::yield_now().await;
+            tokio::task::consume_budget().await;
         }
         self.check_signatures(work).await;
     }
 
-    fn read(&mut self, work: &mut Work, arrived: Arrived) {
-        let (thing, now) = (arrived.thing, Instant::now());
-        match envelope::read(&arrived.body, thing) {
+    pub(super) fn read(&mut self, work: &mut Work, arrived: Arrived) {
+        let (thing, now) = (arrived.feed.source, Instant::now());
+        let heard = Heard {
+            body: arrived.body.clone(),
+            at_ms: self.clock.milliseconds(now),
+            is_retained: arrived.delivery == Delivery::Retained,
+            feed: arrived.feed.answers.filter(|_| arrived.mapping != OFFLINE_MAPPING),
+        };
+        let heard_at_ms = work.last_heard.put((arrived.thing, arrived.feed.affordance.clone()), heard);
+        match envelope::read(&arrived.body, arrived.thing) {
             Ok(message) => {
                 // Whichever clock is ahead: that of the chain may be far behind while the node catches up.
                 let came_at = self.clock.seconds(now).max(host_seconds());
@@ -49,9 +68,13 @@ impl Session {
                 let receipt = arrived.receipt;
                 work.signed.push_back(Signed { heard_of: thing, message, receipt, is_doubtful, came: now, came_at });
             }
-            Err(_) if work.followers.voucher(thing).is_gateways() && arrived.body.len() <= PAYLOAD_BYTES_MAX => {
+            Err(_) if work.followers.voucher(thing).is_gateways() => {
+                if arrived.body.len() > PAYLOAD_BYTES_MAX {
+                    let reason = format!("it has more than the {PAYLOAD_BYTES_MAX} bytes that the chain takes");
+                    return self.refuse(work, thing, &reason, arrived.receipt, now);
+                }
                 count_messages("arrived", 1);
-                self.vouch(work, arrived, now);
+                self.vouch(work, arrived, (now, heard_at_ms));
             }
             Err(reason) => {
                 count_messages("malformed", 1);
@@ -63,18 +86,10 @@ impl Session {
     }
 
     /// Holds a message that its thing did not sign: what came is its payload, said when it came.
-    fn vouch(&mut self, work: &mut Work, arrived: Arrived, now: Instant) {
-        let Arrived { thing, body, delivery, missed, mapping, receipt } = arrived;
-        let now_ms = self.clock.milliseconds(now);
-        let said = (thing, keccak256(&body));
-        let observed_at_ms = match delivery {
-            Delivery::Retained => work.first_heard.retained(said, now_ms),
-            _ => {
-                work.first_heard.now(said, now_ms);
-                now_ms
-            }
-        };
-        work.last_number = work.last_number.saturating_add(1).max(now_ms);
+    fn vouch(&mut self, work: &mut Work, arrived: Arrived, (now, observed_at_ms): (Instant, u64)) {
+        let Arrived { feed, thing, body, delivery, missed, mapping, receipt, .. } = arrived;
+        let now_us = self.clock.milliseconds(now).saturating_mul(1_000);
+        work.last_number = work.last_number.saturating_add(1).max(now_us);
         let message = IThings::Message {
             thing,
             sequence: work.last_number,
@@ -83,17 +98,15 @@ impl Session {
             payload: body,
             signature: Bytes::new(),
         };
-        // Where many must say the same, all do at once.
-        let place = match work.followers.voucher(thing) {
-            Voucher::Gateway => place_to_vouch(thing, work.followers.gateways(thing), work.own),
-            _ => 0,
-        };
+        let gateways = work.followers.gateways(feed.source);
+        let needs_quorum = work.followers.voucher(feed.source) == Voucher::Gateways && gateways.len() > 1;
+        let place = (!needs_quorum).then(|| place_to_vouch(thing, gateways, work.own));
         let doubt = match delivery {
-            Delivery::First => self.was_away(work, thing, missed).map(Doubt::Away),
+            Delivery::First => self.was_away(work, feed.source, missed).map(Doubt::Away),
             Delivery::Again => Some(Doubt::Again(missed)),
             Delivery::Retained => Some(Doubt::Retained),
         };
-        work.mailbox.vouch(message, receipt, place, (now, doubt));
+        work.mailbox.vouch(message, receipt, (feed.source, place), (now, doubt));
     }
 
     /// Sends the messages that are due, in as many transactions as it takes; after a while the rest waits for the next look.
@@ -108,7 +121,7 @@ impl Session {
     async fn publish_batch(&mut self, work: &mut Work) -> Result<bool, GatewayError> {
         let now = Instant::now();
         self.look_for_doubtful(work, now).await?;
-        let Batch { messages, is_retried } = work.mailbox.batch(now, self.message_gas.messages_max());
+        let Batch { messages, is_retried, of_quorum } = work.mailbox.batch(now, self.message_gas.messages_max());
         if messages.is_empty() {
             return Ok(false);
         }
@@ -127,6 +140,7 @@ impl Session {
                 Err(error) => return self.batch_refused(work, &keys, error).map(|()| false),
             },
         };
+        let gas = gas.saturating_add(QUORUM_MESSAGE_GAS.saturating_mul(of_quorum as u64));
         let is_sent = self.transact(work, (input, Some(gas)), Purpose::Publish(keys.clone()), what).await?;
         if is_sent {
             work.mailbox.set_sent(&keys);
@@ -209,13 +223,19 @@ impl Session {
     /// Whether a block has a message that no thing signed. Where the node does not tell, it is taken for new.
     async fn is_vouched_for(&mut self, work: &Work, key: Key, doubt: Doubt) -> Result<bool, GatewayError> {
         let Some(message) = work.mailbox.message(key) else { return Ok(false) };
+        if doubt == Doubt::Retained {
+            match self.chain.compare(message.mappingId, key.0, &message.payload).await? {
+                Compared::Unreadable => {}
+                compared => return Ok(compared != Compared::New),
+            }
+        }
         let said = (key.0, keccak256(&message.payload));
         let by_others = match doubt {
             Doubt::Away(since) => Some(since),
             // All gateways' words are looked through.
             Doubt::Retained => None,
-            Doubt::Sent => self.was_away(work, key.0, None),
-            Doubt::Again(missed) => self.was_away(work, key.0, missed),
+            Doubt::Sent => self.was_away(work, work.mailbox.source(key), None),
+            Doubt::Again(missed) => self.was_away(work, work.mailbox.source(key), missed),
         };
         if !matches!(doubt, Doubt::Away(_)) && self.is_said(work.own, said, (key.1, doubt)).await? {
             return Ok(true);
@@ -238,7 +258,12 @@ impl Session {
         let logs = self.vouched(range, (thing, Some(payload)), by).await?;
         let Some(last) = logs.last() else { return Ok(false) };
         match doubt {
-            Doubt::Retained | Doubt::Away(_) => Ok(true),
+            // Another gateway's word that did not count may be waiting for this one's.
+            Doubt::Retained | Doubt::Away(_) => Ok(logs.iter().any(|log| {
+                let counted =
+                    IThings::Vouched::abi_decode_data(&log.data).is_ok_and(|(by, _)| by != IThings::Voucher::None);
+                counted || log.topics.get(3) == Some(&own.into_word())
+            })),
             Doubt::Sent => Ok(logs
                 .iter()
                 .any(|log| IThings::Vouched::abi_decode_data(&log.data).is_ok_and(|(_, number)| number == sequence))),
@@ -309,9 +334,6 @@ fn fewer_blocks(from: u64, to: u64) -> Option<u64> {
     let blocks = to.saturating_sub(from);
     (blocks > 0).then(|| to.saturating_sub(blocks / 10))
 }
-
-/// The code of JSON-RPC by which a node says that it has too much to do, or was asked for too much.
-const BUSY: i64 = -32_005;
 
 fn too_dear() -> GatewayError {
     let message = "it takes more gas than a transaction may have".to_owned();

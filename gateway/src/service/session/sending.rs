@@ -27,7 +27,7 @@ impl Session {
 
     /// Some places are left to messages of things.
     fn has_room_for_request(&self) -> bool {
-        let is_of_request = |purpose: &Purpose| !matches!(purpose, Purpose::Publish(_));
+        let is_of_request = |purpose: &Purpose| matches!(purpose, Purpose::Report | Purpose::Custody);
         self.transactions.has_room() && self.transactions.count(is_of_request) < IN_FLIGHT_REQUESTS_MAX
     }
 

@@ -70,7 +70,7 @@ impl Session {
                 work.unproven.push_back(Signed { is_doubtful: true, ..signed });
             }
             // Checking many signatures takes long: others have their turn.
-            tokio::task::yield_now().await;
+            tokio::task::consume_budget().await;
         }
     }
 

@@ -4,7 +4,7 @@ use crate::{
     Delivery, GatewayConfig, SystemResolver,
     service::{
         chain::{RegisteredThing, Voucher},
-        followers::Arrived,
+        followers::{Arrived, Feed},
         limits::{DOUBTFUL_AFTER_START, KEYS_READ_MAX, UNPROVEN_MAX, UNPROVEN_TIME},
         link::Since,
         mailbox::place_to_vouch,
@@ -17,7 +17,10 @@ use alloy_sol_types::{SolEvent, SolValue};
 use async_trait::async_trait;
 use ed25519_dalek::{Signer, SigningKey};
 use pervade_contracts::{DeviceMessage, IThings, digest};
-use serde_json::{Value, json};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 const OTHER: Address = Address::repeat_byte(2);
@@ -73,9 +76,9 @@ impl Scripted {
 
 #[async_trait]
 impl NodeRpc for Scripted {
-    async fn call(&self, method: &'static str, params: Value) -> Result<Value, GatewayError> {
+    async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
         let refused = || GatewayError::Refused { method, code: -32_000, message: "no".to_owned() };
-        Ok(match method {
+        let answer: Value = match method {
             "eth_chainId" | "eth_maxPriorityFeePerGas" | "eth_getBalance" => json!("0x1"),
             "pervade_getThing" => {
                 let key = SigningKey::from_bytes(&[self.key.load(Ordering::Relaxed); 32]).verifying_key();
@@ -113,7 +116,8 @@ impl NodeRpc for Scripted {
                 json!(B256::ZERO)
             }
             _ => return Err(refused()),
-        })
+        };
+        Ok(to_raw_value(&answer).unwrap())
     }
 
     async fn news(&self) {}
@@ -146,13 +150,17 @@ impl World {
         let (sent, key, time) = (AtomicUsize::new(0), AtomicU8::new(FIRST), AtomicU64::new(1));
         let node = Arc::new(Scripted { said, sent, thing, key, is_rotated: AtomicBool::new(false), time });
         let session = Session::open(node.clone(), signer(), status, &mut work).await.unwrap();
-        let registered = RegisteredThing { description: String::new(), gateways, voucher: Voucher::Gateway };
+        let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
+        let registered = RegisteredThing { description, gateways, voucher: Voucher::Gateway, ..Default::default() };
         work.followers.set(thing, Some(registered));
         Self { node, session, work, thing, broker: Window::new() }
     }
 
     fn arrived(&mut self, body: Bytes) -> Arrived {
         Arrived {
+            feed: Arc::new(Feed { source: self.thing, ..Feed::default() }),
+            variables: Vec::new(),
+            loss: None,
             thing: self.thing,
             body,
             delivery: Delivery::First,

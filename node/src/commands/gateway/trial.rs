@@ -1,7 +1,10 @@
 //! `pervade gateway try`: one exchange with a thing, step by step.
 use crate::{
     NodeError,
-    commands::{mapping::load, thing::description::compact},
+    commands::{
+        mapping::load,
+        thing::description::{compact, of_url},
+    },
     gateway::bindings,
     keys::random_bytes,
 };
@@ -22,14 +25,14 @@ const SHOWN_BYTES_MAX: usize = 1_024;
 /// A thing, and what to ask it.
 #[derive(Debug, Args)]
 pub struct TryArgs {
-    /// Thing Description (JSON)
+    /// Thing Description (JSON), or the topic of a thing without one: mqtt://broker/plant/cellar
     #[arg(value_name = "DESCRIPTION")]
     pub description: PathBuf,
     /// Property, action or event of the thing
-    #[arg(value_name = "AFFORDANCE")]
+    #[arg(value_name = "AFFORDANCE", default_value = "state")]
     pub affordance: String,
     /// TOML file with what the gateway may reach, and its credentials
-    #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE", required_unless_present = "allow")]
+    #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// What the gateway may reach besides: mqtt://localhost/plant, with all below it
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
@@ -77,8 +80,15 @@ impl From<Trial> for Operation {
 
 /// Tries it, and prints each step.
 pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
-    let bindings = bindings(args.config.as_deref(), &args.allow)?;
-    let text = std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?;
+    let url = args.description.to_str().filter(|text| text.contains("://"));
+    // Who names an address and no rules means to reach it.
+    let broker = url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/"));
+    let implied = broker.filter(|_| args.config.is_none() && args.allow.is_empty());
+    let bindings = bindings(args.config.as_deref(), &[args.allow.as_slice(), implied.as_slice()].concat())?;
+    let text = match url {
+        Some(url) => of_url(url, &args.affordance).into_bytes(),
+        None => std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?,
+    };
     let failed = |failure: Failure| NodeError::Mapping {
         file: args.description.clone(),
         reason: format!("{}: {failure}", args.affordance),
@@ -98,9 +108,15 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     let (mapping, _) = load(file, args.model.as_deref())?;
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let read = mapping.normalize(B256::ZERO, &body, now_ms, &mut Counter::default());
+    let read = mapping.read(B256::ZERO, &body, now_ms, &mut Counter::default());
     let wrong = |error: pervade_semantics::Error| NodeError::Mapping { file: file.clone(), reason: error.to_string() };
-    for observation in read.map_err(wrong)? {
+    let said = read.map_err(wrong)?;
+    said.left_out.iter().for_each(|left| println!("left out   {}: {}", left.rule, left.reason));
+    if said.observations.is_empty() {
+        let reason = "it finds no value in this: `pervade mapping run --explain` shows each rule".to_owned();
+        return Err(NodeError::Mapping { file: file.clone(), reason });
+    }
+    for observation in said.observations {
         let known = mapping.model().properties().iter().find(|property| property.id == observation.property);
         println!("observed   {}", json::write(&observation.to_value(known.map_or("", |property| &property.iri))));
     }

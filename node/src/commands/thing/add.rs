@@ -28,7 +28,7 @@ pub struct AddArgs {
     /// Queue that it sends to: amqp://broker/vhost/queue
     #[arg(long, value_name = "URL", conflicts_with = "description")]
     pub amqp: Option<String>,
-    /// Thing Description (JSON) of a thing that has one
+    /// Thing Description (JSON) of a thing that has one; of a fleet, its Thing Model
     #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp"])]
     pub description: Option<PathBuf>,
     /// Mapping (JSON) that reads its messages; without one they are bytes
@@ -68,6 +68,19 @@ pub enum Voucher {
 
 /// Registers the thing, or changes what differs. Each step is shown.
 pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
+    if names::is_fleet(&args.id) || args.mqtt.as_ref().is_some_and(|url| url.contains(['+', '#']) || url.contains("{{"))
+    {
+        let reason = "has one id and one topic; placeholders and wildcards are for `pervade fleet add`".into();
+        return Err(NodeError::Setting { setting: "thing", reason });
+    }
+    let (account, thing) = describe_and_register(args).await?;
+    connect(&account, thing, args).await?;
+    println!("\nSee what it says: pervade thing watch {}", args.id);
+    Ok(())
+}
+
+/// Defines the mapping, and registers a thing or a fleet. Answers with its owner and its name.
+pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B256), NodeError> {
     let account = Account::open(&args.account).await?;
     say("account", &account.address().to_string());
     let mapping = match &args.mapping {
@@ -76,8 +89,13 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
     };
     let description = describe(args, mapping)?;
     let thing = register(&account, &args.id, description).await?;
+    Ok((account, thing))
+}
+
+/// Says who hears it, whose word counts, and who may use it.
+pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
     let gateways = match args.gateways.as_slice() {
-        [] => own_gateway(&account).await?,
+        [] => own_gateway(account).await?,
         named => named.to_vec(),
     };
     let (least, whose) = match args.voucher {
@@ -92,9 +110,8 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
     say("gateways", &all.join(", "));
     for consumer in &args.grants {
         let operations = Operation::Read.bit() | Operation::Watch.bit();
-        grant(&account, thing, (*consumer, operations, u64::MAX)).await?;
+        grant(account, thing, (*consumer, operations, u64::MAX)).await?;
     }
-    println!("\nSee what it says: pervade thing watch {}", args.id);
     Ok(())
 }
 
@@ -115,6 +132,13 @@ async fn register(account: &Account, id: &str, description: String) -> Result<B2
         return Err(NodeError::Setting { setting: "description", reason });
     }
     let known = names::get(&account.node, names::own_name(account.address(), id)).await?;
+    let what = if names::is_fleet(id) { "fleet" } else { "thing" };
+    if known.is_none() && names::is_fleet(id) {
+        let register = IThings::registerFleetCall { id: id.to_owned(), model: description.into_bytes().into() };
+        let fleet = account.send(THINGS_ADDRESS, &register).await?;
+        say(what, &format!("{fleet}  {id}"));
+        return Ok(fleet);
+    }
     let Some(known) = known else {
         let register = IThings::registerCall {
             id: id.to_owned(),
@@ -124,7 +148,7 @@ async fn register(account: &Account, id: &str, description: String) -> Result<B2
             possession: Bytes::new(),
         };
         let thing = account.send(THINGS_ADDRESS, &register).await?;
-        say("thing", &format!("{thing}  {id}"));
+        say(what, &format!("{thing}  {id}"));
         return Ok(thing);
     };
     let thing = known.thing;
@@ -132,7 +156,7 @@ async fn register(account: &Account, id: &str, description: String) -> Result<B2
         let update = IThings::updateCall { thing, description: description.into_bytes().into() };
         account.send(THINGS_ADDRESS, &update).await?;
     }
-    say("thing", &format!("{thing}  {id}, registered before"));
+    say(what, &format!("{thing}  {id}, registered before"));
     Ok(thing)
 }
 

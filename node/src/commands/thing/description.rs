@@ -1,4 +1,5 @@
 //! Thing Descriptions for things that are told by a flag or two.
+use super::names::is_fleet;
 use crate::NodeError;
 use alloy_primitives::B256;
 use pervade_gateway::{MAPPING_TERM, Operation, Thing};
@@ -18,21 +19,37 @@ pub(super) struct Source<'a> {
 /// The description of a thing with one property, which a broker brings.
 pub(super) fn of_source(id: &str, source: &Source<'_>, mapping: Option<B256>) -> String {
     let scheme = if source.has_login { "basic" } else { "nosec" };
+    // Names of topics may have spaces.
+    let mut form = json!({ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] });
+    if is_fleet(id)
+        && let Some((place, _)) = source.url.match_indices('/').nth(2)
+    {
+        // So may the values of placeholders, which nobody encodes.
+        let (broker, path) = source.url.split_at(place);
+        (form["href"], form["mqv:filter"]) = (broker.into(), path[1..].replace("%20", " ").into());
+    }
     let mut property = json!({
         "readOnly": true, "observable": true,
-        // Names of topics may have spaces.
-        "forms": [{ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] }],
+        "forms": [form],
     });
     name_mapping(&mut property, mapping);
-    json!({
+    let mut description = json!({
         "@context": "https://www.w3.org/2022/wot/td/v1.1",
         "id": id,
         "title": id.rsplit([':', '/']).next().filter(|name| !name.is_empty()).unwrap_or(id),
         "securityDefinitions": { "broker": { "scheme": scheme } },
         "security": "broker",
         "properties": { source.property: property },
-    })
-    .to_string()
+    });
+    if is_fleet(id) {
+        description["@type"] = "tm:ThingModel".into();
+    }
+    description.to_string()
+}
+
+/// The description that `pervade thing add` makes of an address alone.
+pub(in crate::commands) fn of_url(url: &str, property: &str) -> String {
+    of_source("urn:example:thing", &Source { url, property, has_login: false }, None)
 }
 
 /// A description as it is, with a mapping for all that it lets follow and that names none.

@@ -1,8 +1,9 @@
 //! `pervade thing`: registers things with all that they need to be heard, and shows what they say.
 mod add;
 pub(super) mod description;
-mod left_out;
+pub mod fleet;
 mod names;
+mod refused;
 mod show;
 mod vocabulary;
 mod watch;
@@ -32,11 +33,11 @@ pub enum ThingCommand {
     List(ListArgs),
     /// Shows a thing, who may use it, and whose word counts for it
     Show(NameArgs),
-    /// Shows what a thing says as it comes into blocks, and why a message was not taken
+    /// Shows what a thing or a fleet says as it comes into blocks, and why a message was not taken
     Watch(NameArgs),
-    /// Lets a contract use a thing, or no longer
+    /// Lets a contract use a thing or all of a fleet, or no longer
     Grant(GrantArgs),
-    /// Retires a thing: its id stays its last owner's
+    /// Retires a thing, or a fleet with all its devices: its id stays its last owner's
     Remove(RemoveArgs),
 }
 
@@ -119,7 +120,7 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
         match command {
             ThingCommand::Add(args) => add::run(&args).await,
             ThingCommand::List(args) => show::list(&args).await,
-            ThingCommand::Show(args) => show::show(&args).await,
+            ThingCommand::Show(args) => show::show(&args).await.map(drop),
             ThingCommand::Watch(args) => watch::run(&args).await,
             ThingCommand::Grant(args) => {
                 let account = Account::open(&args.account).await?;

@@ -23,12 +23,31 @@ pub(super) struct Thing {
     pub(super) description: String,
     pub(super) gateways: Vec<Address>,
     pub(super) voucher: String,
+    pub(super) fleet: Option<B256>,
+    #[serde(default)]
+    pub(super) offline: bool,
+}
+
+/// A thing, as `pervade_getThings` lists it.
+#[derive(Deserialize)]
+pub(super) struct Listed {
+    pub(super) thing: B256,
+    pub(super) id: String,
+    pub(super) owner: Address,
+    pub(super) fleet: Option<B256>,
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Log {
     pub(super) topics: Vec<B256>,
     pub(super) data: Bytes,
+    pub(super) transaction_hash: B256,
+}
+
+/// Whether an id is that of a fleet.
+pub(super) fn is_fleet(id: &str) -> bool {
+    pervade_contracts::fleet::split_placeholder(id).is_some()
 }
 
 /// What names a thing without a key that an account registers.
@@ -51,10 +70,10 @@ pub(super) async fn find(node: &Remote, name: &str, own: Option<Address>) -> Res
             return Ok(thing);
         }
     }
-    let mut found = registered(node).await?;
-    found.retain(|_, thing| thing.id == name);
+    let mut found = registered(node, name).await?;
+    found.retain(|thing| thing.id == name);
     let refuse = |reason| Err(NodeError::Setting { setting: "thing", reason });
-    match found.values().collect::<Vec<_>>().as_slice() {
+    match found.as_slice() {
         [] => refuse(format!("no thing {name} is registered: `pervade thing list` shows those that are")),
         [one] => Ok(one.thing),
         many => {
@@ -64,26 +83,19 @@ pub(super) async fn find(node: &Remote, name: &str, own: Option<Address>) -> Res
     }
 }
 
-/// All things that are registered now, by their names.
-pub(super) async fn registered(node: &Remote) -> Result<BTreeMap<B256, Thing>, NodeError> {
+/// All things that are registered now and have this text in their ids, sorted by these.
+pub(super) async fn registered(node: &Remote, text: &str) -> Result<Vec<Listed>, NodeError> {
     #[derive(Deserialize)]
     struct Page {
         things: Vec<Listed>,
         next: Option<U256>,
     }
-    #[derive(Deserialize)]
-    struct Listed {
-        thing: B256,
-    }
-    let (mut things, mut cursor) = (BTreeMap::new(), None);
+    let (mut things, mut cursor) = (Vec::<Listed>::new(), None);
     loop {
-        let page: Page = node.call("pervade_getThings", json!([{ "cursor": cursor }])).await?;
-        for Listed { thing: name } in page.things {
-            if let Some(thing) = get(node, name).await? {
-                things.insert(name, thing);
-            }
-        }
+        let page: Page = node.call("pervade_getThings", json!([{ "text": text, "cursor": cursor }])).await?;
+        things.extend(page.things);
         if page.next.is_none() {
+            things.sort_by(|one, other| one.id.cmp(&other.id));
             return Ok(things);
         }
         cursor = page.next;

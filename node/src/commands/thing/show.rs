@@ -1,7 +1,7 @@
 //! `pervade thing list` and `show`.
 use super::{NameArgs, Operation, names, node, say};
 use crate::{NodeError, remote::Remote};
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use clap::Args;
 use pervade_gateway::Thing as Description;
 
@@ -17,20 +17,26 @@ pub struct ListArgs {
 }
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
-    let things = names::registered(&Remote::new(&args.rpc)).await?;
-    for thing in things.values().filter(|thing| args.owner.is_none_or(|owner| thing.owner == owner)) {
+    let things = names::registered(&Remote::new(&args.rpc), "").await?;
+    for thing in things.iter().filter(|thing| args.owner.is_none_or(|owner| thing.owner == owner)) {
         println!("{}  {}  {}", thing.thing, thing.owner, thing.id);
     }
     Ok(())
 }
 
-pub(super) async fn show(args: &NameArgs) -> Result<(), NodeError> {
+pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     let node = node(args);
     let name = names::find(&node, &args.thing, None).await?;
     let unknown = || node.wrong(format!("no thing is registered as {name}"));
     let thing = names::get(&node, name).await?.ok_or_else(unknown)?;
     say("id", &thing.id);
     say("thing", &thing.thing.to_string());
+    if let Some(fleet) = thing.fleet {
+        say("fleet", &fleet.to_string());
+    }
+    if thing.offline {
+        say("offline", "its latest values are stale");
+    }
     say("owner", &format!("{}, generation {}", thing.owner, thing.generation.to::<u64>()));
     say("key", &thing.key_type);
     say("voucher", whose_word(&thing.voucher));
@@ -49,7 +55,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), NodeError> {
         let may: Vec<_> = all.iter().filter(|one| operations & one.bit() != 0).map(|one| format!("{one:?}")).collect();
         say("granted", &format!("{consumer} {}", may.join(", ").to_lowercase()));
     }
-    Ok(())
+    Ok(name)
 }
 
 /// What the least voucher of a thing means for its messages.

@@ -1,10 +1,10 @@
 //! Models and mappings of files, defined on a chain.
 use super::say;
-use crate::{NodeError, account::Account, commands::mapping::load};
+use crate::{NodeError, account::Account, commands::mapping::load, remote::Remote};
 use alloy_primitives::B256;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
-use pervade_semantics::{Error, Format, Mapping, Model, ValueKind};
+use pervade_semantics::{Error, Format, Mapping, Model, Property, ValueKind};
 use std::path::Path;
 
 /// Defines the mapping of a file and its model, unless the chain has them; the mapping's identifier.
@@ -62,6 +62,21 @@ async fn define_compiled(
     }
     say("mapping", &format!("{id}  {name}"));
     Ok(id)
+}
+
+/// A mapping that the chain has.
+pub(super) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
+    let mapping = node.ask(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
+    let model = node.ask(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
+    let property = |found: ISemantics::Property| {
+        let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = found;
+        Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
+    };
+    let compile = || {
+        let model = Model::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
+        Mapping::compile(&model, *Format::ALL.get(mapping.format as usize)?, &mapping.program).ok()
+    };
+    compile().ok_or_else(|| node.wrong(format!("this version cannot read the mapping {id}")))
 }
 
 fn kind(kind: ValueKind) -> ISemantics::ValueKind {

@@ -1,10 +1,16 @@
 //! `pervade thing watch`: what a thing says, as blocks have it.
-use super::{NameArgs, left_out, names, node};
+use super::{NameArgs, names, node, refused};
 use crate::{NodeError, remote::Remote};
 use alloy_primitives::{B256, U64};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
 use pervade_gateway::{MAPPING_TERM, Thing};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    time::Duration,
+};
 
 /// How often the node is asked.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -24,16 +30,20 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
     let node = node(args);
     let thing = names::find(&node, &args.thing, None).await?;
     let mut next: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to::<u64>().saturating_add(1);
-    let mut known = Troubles { refused: troubles(&node, thing).await?.refused, ..Troubles::default() };
+    let registered = names::get(&node, thing).await?;
+    let is_fleet = registered.as_ref().is_some_and(|registered| names::is_fleet(&registered.id));
+    let source = registered.as_ref().and_then(|registered| registered.fleet).unwrap_or(thing);
+    let mut instances = BTreeMap::new();
+    let mut known = Troubles { refused: troubles(&node, source).await?.refused, ..Troubles::default() };
     println!("watching {thing}; what comes into blocks from now on:");
-    if let Some(registered) = names::get(&node, thing).await?
+    if let Some(registered) = registered
         && registered.key_type == "none"
         && let Some(advice) = advice(&registered.description)
     {
         println!("{advice}");
     }
     loop {
-        let now = troubles(&node, thing).await?;
+        let now = troubles(&node, source).await?;
         now.news(&known).iter().for_each(|line| println!("{line}"));
         known = now;
         tokio::time::sleep(PERIOD).await;
@@ -41,23 +51,57 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
         if head < next {
             continue;
         }
-        let mut cursor = Value::Null;
-        loop {
-            let filter = json!({
-                "source": thing, "fromBlock": U64::from(next), "toBlock": U64::from(head), "cursor": cursor,
-            });
-            let page: Value = node.call("pervade_getObservations", json!([filter])).await?;
-            for entry in page["observations"].as_array().into_iter().flatten() {
-                println!("{}", line(entry));
-            }
-            cursor = page["next"].clone();
-            if cursor.is_null() {
-                break;
-            }
+        let things = match is_fleet {
+            true => speakers(&node, thing, (next, head), &mut instances).await?,
+            false => vec![(thing, String::new())],
+        };
+        for (thing, label) in things {
+            lines(&node, thing, (next, head)).await?.iter().for_each(|line| println!("{label}{line}"));
         }
-        left_out::between(&node, thing, next, head).await?.iter().for_each(|line| println!("{line}"));
         next = head.saturating_add(1);
     }
+}
+
+/// What a thing said in some blocks, and what of it does not count.
+async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec<String>, NodeError> {
+    let (mut lines, mut cursor) = (Vec::new(), Value::Null);
+    loop {
+        let filter =
+            json!({ "source": thing, "fromBlock": U64::from(from), "toBlock": U64::from(to), "cursor": cursor });
+        let page: Value = node.call("pervade_getObservations", json!([filter])).await?;
+        lines.extend(page["observations"].as_array().into_iter().flatten().map(line));
+        cursor = page["next"].clone();
+        if cursor.is_null() {
+            lines.extend(refused::between(node, thing, (from, to)).await?);
+            return Ok(lines);
+        }
+    }
+}
+
+/// The instances of a fleet that have messages in some blocks, each with what stands before its lines.
+async fn speakers(
+    node: &Remote,
+    fleet: B256,
+    (from, to): (u64, u64),
+    labels: &mut BTreeMap<B256, Option<String>>,
+) -> Result<Vec<(B256, String)>, NodeError> {
+    let kinds =
+        [IThings::Vouched::SIGNATURE_HASH, IThings::Published::SIGNATURE_HASH, IThings::Skipped::SIGNATURE_HASH];
+    let mut things = BTreeSet::new();
+    // The logs of several blocks may be more than a node answers with.
+    for block in (from..=to).map(U64::from) {
+        let filter = json!({ "address": THINGS_ADDRESS, "topics": [kinds], "fromBlock": block, "toBlock": block });
+        let logs: Vec<names::Log> = node.call("eth_getLogs", json!([filter])).await?;
+        things.extend(logs.iter().filter_map(|log| log.topics.get(1).copied()));
+    }
+    for thing in &things {
+        if let Entry::Vacant(entry) = labels.entry(*thing)
+            && let Some(found) = names::get(node, *thing).await?
+        {
+            entry.insert((found.fleet == Some(fleet)).then(|| format!("{}  ", found.id)));
+        }
+    }
+    Ok(things.into_iter().filter_map(|thing| Some((thing, labels.get(&thing)?.clone()?))).collect())
 }
 
 /// Why a thing that does not sign has no values.
@@ -65,8 +109,8 @@ fn advice(description: &str) -> Option<&'static str> {
     let is_followed = Thing::parse(description.as_bytes()).is_ok_and(|thing| !thing.followed().is_empty());
     if !is_followed {
         return Some(
-            "nothing that it says by itself can be followed, so there are no values: a form over MQTT, AMQP or CoAP with \
-             \"op\": \"observeproperty\" is needed; HTTP things are only asked, by contracts",
+            "nothing that it says by itself can be followed, so there are no values: a form with \
+             \"op\": \"observeproperty\" is needed",
         );
     }
     let advice = "no mapping reads what it says, so there are no values: `pervade thing add` it again with --mapping";

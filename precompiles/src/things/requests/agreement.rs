@@ -9,8 +9,8 @@ use crate::{
     things::{
         IThings::{self, Agreement},
         Result, custom,
+        entry::Thing,
         observations::latest_ms,
-        registry::Thing,
         signatures::{digest_in, signed_by, signer},
     },
     work::{GasMeter, holds},

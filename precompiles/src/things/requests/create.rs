@@ -11,10 +11,9 @@ use crate::{
     things::{
         IThings::{self, Agreement, Operation},
         REQUEST_COUNT, Result, balances, custom, description,
+        entry::Thing,
         queue::Item,
-        quotas,
-        registry::Thing,
-        wheel,
+        quotas, wheel,
     },
 };
 use alloy_primitives::{Address, U256};

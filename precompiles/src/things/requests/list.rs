@@ -8,7 +8,7 @@ use crate::{
     slots::{Field, offset},
     things::{
         IThings, OPEN_REQUESTS_OF, REQUEST_COUNT, Result, THINGS, custom,
-        registry::{OPEN_REQUESTS, REQUESTERS},
+        entry::{OPEN_REQUESTS, REQUESTERS},
         shares,
     },
 };

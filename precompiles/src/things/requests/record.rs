@@ -26,7 +26,7 @@ use crate::{
     things::{
         IThings::{self, Agreement, Operation, Status},
         REQUESTS, Result, custom,
-        registry::{read_accounts, write_accounts},
+        entry::{read_accounts, write_accounts},
     },
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256};

@@ -13,9 +13,9 @@ use crate::{
         ENCOUNTERS,
         IThings::{self, Comparison, TriggerKind},
         POSITIONS, Result, Voucher, WATCHERS, balances,
+        entry::Thing,
         geodesy::Position,
         observations::Observation,
-        registry::Thing,
     },
 };
 use alloy_primitives::{Address, B256, I256, U256};
@@ -38,11 +38,6 @@ fn of_generation(frame: &mut Frame<'_>, table: U256, (thing, generation): Genera
     frame.mapping_of(of_thing, U256::from(generation))
 }
 
-/// The thing as it is registered now.
-fn current(frame: &mut Frame<'_>, thing: B256) -> Result<Generation> {
-    Ok((thing, Thing::load(frame, thing)?.generation()))
-}
-
 /// Slot of a list of watchers: of a property of a model, or one of the keys above.
 pub(super) fn watchers_slot(frame: &mut Frame<'_>, of: Generation, (model, property): (B256, B256)) -> Result<U256> {
     let of_thing = of_generation(frame, WATCHERS, of)?;
@@ -53,19 +48,22 @@ pub(super) fn watchers_slot(frame: &mut Frame<'_>, of: Generation, (model, prope
 /// A message of a thing was accepted, whatever it says.
 pub(in crate::things) fn published(
     frame: &mut Frame<'_>,
-    thing: B256,
+    thing: Generation,
     (observed_at_ms, voucher): (u64, Voucher),
 ) -> Result<()> {
-    let thing = current(frame, thing)?;
     wake(frame, thing, (ANY_KEY, voucher), |_, _| Ok(Some(Cause { time_ms: observed_at_ms, ..Cause::default() })))
 }
 
-/// A thing said something, in a message or as the answer to a request: lets those who watch it look.
+/// A thing, in its present generation, said something in a message or as the answer to a request: lets those who watch it look.
 ///
 /// # Errors
 /// No gas for it, or the state cannot be read.
-pub fn observe(frame: &mut Frame<'_>, thing: B256, observations: &[Observation], voucher: Voucher) -> Result<()> {
-    let thing = current(frame, thing)?;
+pub fn observe(
+    frame: &mut Frame<'_>,
+    thing: (B256, u64),
+    observations: &[Observation],
+    voucher: Voucher,
+) -> Result<()> {
     for seen in observations {
         wake(frame, thing, ((seen.model, seen.property), voucher), |frame, trigger| match trigger.kind() {
             TriggerKind::Threshold => Ok(crosses(frame, trigger, seen)?.then(|| said_by(seen))),
@@ -177,10 +175,11 @@ fn may_look(frame: &mut Frame<'_>, trigger: &mut Trigger) -> Result<bool> {
     Ok(false)
 }
 
-/// Whether a value crosses the threshold: it is beyond now, and was on this side when the trigger was armed.
+/// Whether a value crosses the threshold: it is beyond now, and was on this side when the trigger was armed. A value from before
+/// the last crossing has come too late to change anything.
 fn crosses(frame: &mut Frame<'_>, trigger: &mut Trigger, seen: &Observation) -> Result<bool> {
     let (_, max_age, _) = trigger.reach(frame)?;
-    if is_stale(frame, seen.time_ms, max_age) {
+    if is_stale(frame, seen.time_ms, max_age) || seen.time_ms < trigger.crossed_ms(frame)? {
         return Ok(false);
     }
     let threshold = decimal(trigger.threshold(frame)?);
@@ -194,6 +193,7 @@ fn crosses(frame: &mut Frame<'_>, trigger: &mut Trigger, seen: &Observation) -> 
     // Fired before: armed again when it went back far enough, without firing by that.
     let rearmed = !beyond && went_back(comparison, &value, &threshold, &back);
     if rearmed {
+        trigger.set_crossed_ms(frame, seen.time_ms)?;
         trigger.set_state(frame, State::Armed)?;
     }
     Ok(false)

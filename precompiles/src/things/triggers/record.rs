@@ -140,6 +140,15 @@ impl Trigger {
         frame.store(THINGS_ADDRESS, offset(self.slot, place), value)
     }
 
+    /// Time of the value that last fired a threshold, or armed it again, unix ms.
+    pub(super) fn crossed_ms(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        Ok(FIRED_TIME.get_u64(self.field(frame, 11)?))
+    }
+
+    pub(super) fn set_crossed_ms(&self, frame: &mut Frame<'_>, time_ms: u64) -> Result<()> {
+        self.set_field(frame, 11, FIRED_TIME.set_u64(U256::ZERO, time_ms))
+    }
+
     pub(in crate::things) fn owner(&self) -> Address {
         OWNER.get_address(self.head)
     }

@@ -10,9 +10,9 @@ use crate::{
     slots::offset,
     things::{
         IThings::{self, TriggerKind},
-        Result, TRIGGER_COUNT, Voucher, balances, custom, quotas,
-        registry::{Thing, WATCH_BIT},
-        shares, wheel,
+        Result, TRIGGER_COUNT, Voucher, balances, custom,
+        entry::{Thing, WATCH_BIT},
+        quotas, shares, wheel,
     },
 };
 use alloy_primitives::{Address, B256, U256};

@@ -1,6 +1,7 @@
 //! Things by their own interface, on the real machine.
 mod attested;
 mod fetched;
+mod fleets;
 mod machine;
 mod mapped;
 mod permission;

@@ -57,7 +57,8 @@ pub(super) fn seen(subject: B256, number: i64, exponent: i8, time_ms: u64) -> Ob
 
 pub(super) fn observe(harness: &mut Harness, thing: B256, observation: Observation) {
     let done = harness.as_protocol_with_logs(THINGS_ADDRESS, |frame| {
-        things::observe(frame, thing, std::slice::from_ref(&observation), Voucher::Thing)
+        let generation = things::thing(frame, thing)?.generation;
+        things::observe(frame, (thing, generation), std::slice::from_ref(&observation), Voucher::Thing)
     });
     done.unwrap();
 }

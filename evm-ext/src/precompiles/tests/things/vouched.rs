@@ -7,10 +7,11 @@ use pervade_chainspec::params::{SAME_MESSAGE_SECONDS, SEMANTICS_ADDRESS};
 use pervade_contracts::{
     ISemantics,
     IThings::{self, KeyType, TriggerKind, Voucher},
+    OFFLINE_MAPPING,
 };
 
 const NOW_MS: u64 = START * 1_000;
-const GATEWAYS: [Address; 4] =
+pub(super) const GATEWAYS: [Address; 4] =
     [RELAYER, Address::repeat_byte(0xd2), Address::repeat_byte(0xd3), Address::repeat_byte(0xd4)];
 
 fn without_key(id: &str) -> IThings::registerCall {
@@ -31,7 +32,7 @@ fn sensor(harness: &mut Harness, gateways: &[Address], least: Voucher) -> B256 {
     thing
 }
 
-fn message(thing: B256, mapping: B256, payload: &str) -> IThings::Message {
+pub(super) fn message(thing: B256, mapping: B256, payload: &str) -> IThings::Message {
     IThings::Message {
         thing,
         sequence: 9,
@@ -43,7 +44,7 @@ fn message(thing: B256, mapping: B256, payload: &str) -> IThings::Message {
 }
 
 /// What `publishBatch` says of a message that a gateway vouches for, and who has vouched for it if it counts.
-fn vouch(harness: &mut Harness, gateway: Address, message: &IThings::Message) -> (u16, Option<Voucher>) {
+pub(super) fn vouch(harness: &mut Harness, gateway: Address, message: &IThings::Message) -> (u16, Option<Voucher>) {
     let codes = send(harness, gateway, &IThings::publishBatchCall { messages: vec![message.clone()] }).unwrap();
     let events = harness.logs.iter().filter_map(|log| IThings::Vouched::decode_log(log).ok());
     let counted = events.map(|event| event.voucher).find(|voucher| *voucher != Voucher::None);
@@ -147,7 +148,7 @@ fn where_two_thirds_are_asked_for_a_lying_gateway_of_four_changes_nothing() {
     let lie = message(thing, mapping, r#"{"t": 99}"#);
     assert_eq!(vouch(&mut harness, GATEWAYS[3], &lie), (0, None));
     assert_eq!(vouch(&mut harness, GATEWAYS[3], &lie), (0, None));
-    assert_eq!(vouch(&mut harness, GATEWAYS[3], &lie), (2, None));
+    assert_eq!(vouch(&mut harness, GATEWAYS[3], &lie), (0, None));
     assert_eq!(latest(&mut harness, thing, model), None);
     // Nor does its time count.
     let truth = message(thing, mapping, r#"{"t": 20}"#);
@@ -211,4 +212,81 @@ fn a_reading_from_a_threshold_on_is_an_alarm_without_any_signature() {
     assert_eq!(due(&mut harness), Vec::<u64>::new());
     vouch(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 31}"#));
     assert_eq!(due(&mut harness), [1]);
+    // One time above the limit is one alarm, in whichever order its values come.
+    for (degrees, after_ms, alarms) in [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 0), (20, 5, 0), (34, 4, 1)] {
+        let mut said = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
+        said.observedAtMs = said.observedAtMs.strict_add_signed(after_ms);
+        vouch(&mut harness, RELAYER, &said);
+        assert_eq!(due(&mut harness).len(), alarms, "{degrees} after {after_ms} ms");
+    }
+}
+
+#[test]
+fn each_message_counts_once_and_the_last_is_the_latest_whatever_a_liar_says_and_whoever_is_late() {
+    for seed in 0..40u64 {
+        let mut harness = harness();
+        let (model, mapping) = define(&mut harness, PROGRAM);
+        let thing = sensor(&mut harness, &GATEWAYS, Voucher::Gateways);
+        let mut random = (0u64..).map(|step| usize::from(keccak256((seed, step).abi_encode())[0]));
+        let mut below = |limit: usize| random.next().unwrap() % limit;
+        // Several bursts, so that the floor rises and old entries are freed.
+        for _ in 0..4 {
+            let mut said: Vec<usize> = (0..8).map(|_| below(3)).collect();
+            let (mut next, mut counted) = ([0; 3], Vec::new());
+            while next != [said.len(); 3] {
+                let gateway = below(4);
+                let degrees = match next.get_mut(gateway) {
+                    Some(place) if *place == said.len() => continue,
+                    Some(place) => said[std::mem::replace(place, *place + 1)],
+                    None => below(4),
+                };
+                let message = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
+                counted.extend(vouch(&mut harness, GATEWAYS[gateway], &message).1.map(|_| degrees));
+                harness.next_block(below(2) as u64);
+            }
+            assert_eq!(latest(&mut harness, thing, model).unwrap().0, said[7] as i64 * 10, "seed {seed}");
+            said.sort_unstable();
+            counted.sort_unstable();
+            assert_eq!(counted, said, "seed {seed}");
+            harness.next_block(below(90) as u64);
+        }
+    }
+}
+
+#[test]
+fn a_gateway_that_has_missed_messages_counts_again_after_a_minute() {
+    for (pause, counts) in [(SAME_MESSAGE_SECONDS, false), (SAME_MESSAGE_SECONDS + 1, true)] {
+        let mut harness = harness();
+        let open = message(sensor(&mut harness, &GATEWAYS, Voucher::Gateways), B256::ZERO, "open");
+        for place in [0, 1, 2, 0, 1, 2] {
+            vouch(&mut harness, GATEWAYS[place], &open);
+        }
+        harness.next_block(pause);
+        let counted = [0, 1, 3].map(|place| vouch(&mut harness, GATEWAYS[place], &open).1.is_some());
+        assert_eq!(counted, [false, false, counts]);
+    }
+}
+
+#[test]
+fn a_thing_is_offline_from_its_death_until_its_next_message() {
+    let mut harness = harness();
+    let thing = sensor(&mut harness, &[RELAYER], Voucher::Gateway);
+    for (gateway, mapping, is_offline) in
+        [(OTHER, OFFLINE_MAPPING, false), (RELAYER, OFFLINE_MAPPING, true), (RELAYER, B256::ZERO, false)]
+    {
+        vouch(&mut harness, gateway, &message(thing, mapping, ""));
+        assert_eq!(send(&mut harness, OTHER, &IThings::isOfflineCall { thing }).unwrap(), is_offline);
+    }
+}
+
+#[test]
+fn a_value_from_the_future_is_left_out_and_the_others_count() {
+    let mut harness = harness();
+    let program = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "Cel"},
+        {"property": "urn:temperature", "value": "$.next", "unit": "Cel", "time": {"path": "$.at", "format": "iso8601"}}]}"#;
+    let (model, mapping) = define(&mut harness, program);
+    let thing = sensor(&mut harness, &[RELAYER], Voucher::Gateway);
+    vouch(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 20, "next": 30, "at": "2099-01-01T00:00:00Z"}"#));
+    assert_eq!(harness.logs.iter().filter(|log| ISemantics::LeftOut::decode_log(log).is_ok()).count(), 1);
+    assert_eq!(latest(&mut harness, thing, model).unwrap().0, 200);
 }

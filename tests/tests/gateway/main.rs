@@ -1,4 +1,6 @@
 //! Contracts reach things through gateways, whatever fails on the way. In full size: the program `gateway`.
+mod devices;
+
 use pervade_tests::gateway::{
     CommandOptions, Protocol, ThroughputOptions, archive, asset_tracking, cellar, command_once, encounter,
     hostile_callbacks, intermittent_delivery, manufacturing, shipping_cost, throughput,
@@ -64,7 +66,7 @@ async fn slow_callbacks_that_mean_harm_harm_nobody_and_blocks_come_in_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_messages_and_answers_come_through_a_gateway_at_a_pace() {
     let folder = tempfile::tempdir().unwrap();
-    let options = ThroughputOptions { messages: 1_000, requests: 5, period_ms: 200 };
+    let options = ThroughputOptions { messages: 1_000, devices: 100, requests: 5, period_ms: 200 };
     let report = throughput(folder.path(), options).await.unwrap();
     println!("{report}");
     assert!(report.requests.median <= 2 * report.requests.period, "{report}");

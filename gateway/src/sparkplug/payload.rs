@@ -1,0 +1,57 @@
+//! `sparkplug_b.proto`, as far as mappings read it. Messages that nobody here looks into are bytes: on the wire they are the same.
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Payload {
+    #[prost(uint64, optional, tag = "1")]
+    pub(super) timestamp: Option<u64>,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) metrics: Vec<Metric>,
+}
+
+impl Payload {
+    /// The number that a birth and the death that belongs to it share.
+    pub(super) fn session(&self) -> Option<u64> {
+        let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some("bdSeq"))?;
+        metric.long_value.or(metric.int_value.map(u64::from))
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Metric {
+    #[prost(string, optional, tag = "1")]
+    pub(super) name: Option<String>,
+    #[prost(uint64, optional, tag = "2")]
+    pub(super) alias: Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub(super) timestamp: Option<u64>,
+    #[prost(uint32, optional, tag = "4")]
+    pub(super) datatype: Option<u32>,
+    #[prost(bool, optional, tag = "5")]
+    pub(super) is_historical: Option<bool>,
+    #[prost(bool, optional, tag = "6")]
+    pub(super) is_transient: Option<bool>,
+    #[prost(bool, optional, tag = "7")]
+    pub(super) is_null: Option<bool>,
+    #[prost(bytes = "vec", optional, tag = "8")]
+    pub(super) metadata: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub(super) properties: Option<Vec<u8>>,
+    #[prost(uint32, optional, tag = "10")]
+    pub(super) int_value: Option<u32>,
+    #[prost(uint64, optional, tag = "11")]
+    pub(super) long_value: Option<u64>,
+    #[prost(float, optional, tag = "12")]
+    pub(super) float_value: Option<f32>,
+    #[prost(double, optional, tag = "13")]
+    pub(super) double_value: Option<f64>,
+    #[prost(bool, optional, tag = "14")]
+    pub(super) boolean_value: Option<bool>,
+    #[prost(string, optional, tag = "15")]
+    pub(super) string_value: Option<String>,
+    #[prost(bytes = "vec", optional, tag = "16")]
+    pub(super) bytes_value: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "17")]
+    pub(super) dataset_value: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "18")]
+    pub(super) template_value: Option<Vec<u8>>,
+}

@@ -1,0 +1,164 @@
+//! Fleets: one Thing Model, and many things that differ by the values of its variables. The layout is in `entry.rs`.
+use super::{
+    FLEET_COUNT, FLEETS, IThings, Result, Voucher, custom,
+    entry::{ADMISSION, FLEET_NUMBER, Kind, PREFIX, Thing, VOTES},
+    quorum, registry,
+};
+use crate::{
+    Frame, PrecompileError,
+    slots::{offset, word},
+};
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
+use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
+use pervade_contracts::fleet;
+
+/// Checking the values of an instance, making its id and hashing it.
+const INSTANCE_GAS: u64 = 3_000;
+
+pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) -> Result<B256> {
+    let owner = frame.call().caller;
+    registry::check_registration(frame, &call.id)?;
+    let name = registry::name(frame, IThings::KeyType::None, &call.id, owner)?;
+    let mut entry = Thing::at(frame, name)?;
+    if entry.is_registered() || !entry.is_free_for(owner) {
+        return Err(custom(&IThings::NotAuthorized { caller: owner }));
+    }
+    registry::check_model(frame, &call.id, &call.model)?;
+    let number = frame.load(THINGS_ADDRESS, FLEET_COUNT)?.saturating_add(U256::ONE);
+    frame.store(THINGS_ADDRESS, FLEET_COUNT, number)?;
+    let numbered = frame.mapping_of(FLEETS, number)?;
+    frame.store(THINGS_ADDRESS, numbered, word(name))?;
+    frame.store(THINGS_ADDRESS, offset(entry.slot, FLEET_NUMBER), number)?;
+    entry.begin(frame, (Kind::Fleet, IThings::KeyType::None), owner, &call.id)?;
+    entry.set_description(frame, &call.model)?;
+    let generation = entry.generation();
+    frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id: call.id, generation })?;
+    Ok(name)
+}
+
+fn load(frame: &mut Frame<'_>, name: B256) -> Result<Thing> {
+    let entry = Thing::load_any(frame, name)?;
+    if entry.kind() != Kind::Fleet {
+        return Err(PrecompileError::reason("this is a single thing, not a fleet"));
+    }
+    Ok(entry)
+}
+
+pub(super) fn set_admission(
+    frame: &mut Frame<'_>,
+    call: IThings::setAdmissionCall,
+) -> Result<IThings::setAdmissionReturn> {
+    let entry = load(frame, call.fleet)?;
+    entry.check_owner(frame)?;
+    if call.prefix.len() > THING_ID_BYTES_MAX {
+        return Err(registry::exceeded("prefix", THING_ID_BYTES_MAX));
+    }
+    frame.store(THINGS_ADDRESS, offset(entry.slot, ADMISSION), U256::from(call.places))?;
+    frame.store_bytes(THINGS_ADDRESS, offset(entry.slot, PREFIX), call.prefix.as_bytes())?;
+    frame
+        .emit(THINGS_ADDRESS, &IThings::AdmissionSet { fleet: call.fleet, places: call.places, prefix: call.prefix })?;
+    Ok(IThings::setAdmissionReturn {})
+}
+
+pub(super) fn admission_of(
+    frame: &mut Frame<'_>,
+    call: IThings::admissionOfCall,
+) -> Result<IThings::admissionOfReturn> {
+    let entry = load(frame, call.fleet)?;
+    let places = match registry::may_register(frame, entry.owner())? {
+        true => frame.load(THINGS_ADDRESS, offset(entry.slot, ADMISSION))?.saturating_to(),
+        false => 0,
+    };
+    let prefix = frame.load_bytes(THINGS_ADDRESS, offset(entry.slot, PREFIX))?;
+    Ok(IThings::admissionOfReturn { places, prefix: String::from_utf8(prefix).unwrap_or_default() })
+}
+
+pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result<Vec<B256>> {
+    if call.instances.len() > ENROLL_INSTANCES_MAX {
+        return Err(registry::exceeded("instances", ENROLL_INSTANCES_MAX));
+    }
+    let entry = load(frame, call.fleet)?;
+    let (caller, owner) = (frame.call().caller, entry.owner());
+    let mut admission = match caller == owner && registry::may_register(frame, owner)? {
+        true => None,
+        false => Some(Admission::of(frame, call.fleet, &entry, caller)?),
+    };
+    let (fleet_id, model) = (entry.id(frame)?, entry.model(frame)?);
+    let variables = fleet::variables(&fleet_id, &model);
+    let mut names = Vec::with_capacity(call.instances.len());
+    for values in &call.instances {
+        frame.charge(INSTANCE_GAS)?;
+        let invalid = |reason| custom(&IThings::InvalidDescription { reason });
+        if values.len() != variables.len() {
+            return Err(invalid(format!("an instance has one value for each of {}", variables.join(", "))));
+        }
+        let named: Vec<_> = variables.iter().copied().zip(values.iter().map(String::as_str)).collect();
+        let id = fleet::instance_id(&fleet_id, &named).map_err(invalid)?;
+        let name = fleet::instance_name(call.fleet, &id);
+        let mut instance = Thing::at(frame, name)?;
+        if let Some(admission) = &mut admission
+            && (instance.fleet().is_some() || !admission.admits(frame, &entry, &id, values)?)
+        {
+            names.push(B256::ZERO);
+            continue;
+        }
+        if !instance.is_registered() {
+            instance.join(frame, &entry)?;
+            let generation = instance.generation();
+            frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id, generation })?;
+        }
+        instance.set_values(frame, name, values)?;
+        frame.emit(THINGS_ADDRESS, &IThings::Enrolled { thing: name, fleet: call.fleet })?;
+        names.push(name);
+    }
+    Ok(names)
+}
+
+pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall) -> Result<Vec<IThings::Instance>> {
+    if call.things.len() > BATCH_MESSAGES_MAX {
+        return Err(registry::exceeded("things", BATCH_MESSAGES_MAX));
+    }
+    let instance = |name| {
+        let entry = Thing::at(frame, name)?;
+        let fleet = entry.fleet();
+        let values = if fleet.is_some() && entry.is_registered() { entry.values(frame)? } else { Vec::new() };
+        Ok(IThings::Instance { fleet: fleet.unwrap_or_default(), values })
+    };
+    call.things.into_iter().map(instance).collect()
+}
+
+/// The owner's rule for devices that a gateway has heard.
+struct Admission {
+    rule: IThings::admissionOfReturn,
+    gateway: quorum::Voter,
+}
+
+impl Admission {
+    fn of(frame: &mut Frame<'_>, fleet: B256, entry: &Thing, caller: Address) -> Result<Self> {
+        let gateways = entry.gateways(frame)?;
+        let gateway = quorum::Voter::among(frame, &gateways)?;
+        let gateway = gateway.ok_or_else(|| custom(&IThings::NotAuthorized { caller }))?;
+        Ok(Self { rule: admission_of(frame, IThings::admissionOfCall { fleet })?, gateway })
+    }
+
+    /// Takes a place for a new device, if the rule allows it, and enough gateways have heard it.
+    fn admits(&mut self, frame: &mut Frame<'_>, entry: &Thing, id: &str, values: &[String]) -> Result<bool> {
+        let Some(left) = self.rule.places.checked_sub(1).filter(|_| id.starts_with(&self.rule.prefix)) else {
+            return Ok(false);
+        };
+        if entry.voucher() != Voucher::Gateway && self.gateway.quorum > 1 {
+            let device = frame.keccak(&(entry.generation(), self.gateway.list, values).abi_encode_params())?;
+            let slot = frame.mapping(offset(entry.slot, VOTES), device)?;
+            let voters = frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>() | self.gateway.bit;
+            let is_enough = voters.count_ones() >= self.gateway.quorum;
+            frame.store(THINGS_ADDRESS, slot, if is_enough { U256::ZERO } else { U256::from(voters) })?;
+            if !is_enough {
+                return Ok(false);
+            }
+        }
+        self.rule.places = left;
+        frame.store(THINGS_ADDRESS, offset(entry.slot, ADMISSION), U256::from(left))?;
+        Ok(true)
+    }
+}
