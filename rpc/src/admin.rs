@@ -1,66 +1,11 @@
 //! `admin_`: the node's network and settings, for its operator. Served at the socket file only ([`crate::ipc`]): addresses are in it.
 use crate::{
-    RpcError,
+    NetworkControl, OperatorControl, PeerConnection, RpcError,
     api::{Api, Cost, Json, Module, asynchronous, json, light},
     params::Arguments,
 };
 use jsonrpsee::server::RegisterMethodError;
-use serde::Serialize;
 use serde_json::json as value;
-use std::pin::Pin;
-
-/// What the network answers later. An error is for the operator.
-pub type NetworkAnswer<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
-
-/// The network between nodes, as its operator sees and changes it.
-pub trait NetworkControl: Send + Sync {
-    /// Where this node listens, each with its identity at the end.
-    fn listen_addresses(&self) -> Vec<String>;
-    /// Connected peers.
-    fn connections(&self) -> NetworkAnswer<'_, Vec<PeerConnection>>;
-    /// Connects to a peer and keeps it a place.
-    fn add_peer(&self, address: String) -> NetworkAnswer<'_, ()>;
-    /// Forgets a peer, by its identity, and closes its connections.
-    fn remove_peer(&self, peer_id: String) -> NetworkAnswer<'_, ()>;
-}
-
-/// The settings of a running node, as its operator changes them.
-pub trait OperatorControl: Send + Sync {
-    /// Reads the settings again, and takes those that can change while the node runs.
-    fn reload(&self) -> NetworkAnswer<'_, Reloaded>;
-    /// Logs as much as this says, until the next start or change: 0 to 5, or filters such as `info,pervade_p2p=debug`.
-    ///
-    /// # Errors
-    /// It says nothing of the kind.
-    fn set_log_level(&self, level: &str) -> Result<(), String>;
-}
-
-/// What came of reading the settings again, in words.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Reloaded {
-    /// What holds from now on.
-    pub changed: Vec<String>,
-    /// Settings that differ from those that the node runs with, and need a restart.
-    pub restart: Vec<String>,
-}
-
-/// A peer and how it is connected.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PeerConnection {
-    /// Its identity.
-    pub peer_id: String,
-    /// Its program, as it says.
-    pub agent: String,
-    /// Where it is.
-    pub address: String,
-    /// It opened the connection.
-    pub is_inbound: bool,
-    /// It is kept a place.
-    pub is_protected: bool,
-    /// Number of its head, as it says.
-    pub head: u64,
-}
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "admin_nodeInfo", 0, node_info)?;

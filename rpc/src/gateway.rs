@@ -1,35 +1,15 @@
 //! `pervade_`: what gateways say about requests, and the gateway of this node.
 use crate::{
-    RpcError,
+    AnswerBoard, RpcError,
     api::{Api, Json, Module, heavy, json, light},
     params::{Arguments, Data, Number},
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::U256;
 use jsonrpsee::server::RegisterMethodError;
 use serde_json::Value;
 
 /// Requests in one question for answers.
 const REQUESTS_MAX: usize = 256;
-
-/// Where gateways' signed answers meet: what came over the network, and what this node's clients said.
-pub trait AnswerBoard: Send + Sync {
-    /// Takes an answer, keeps it, and tells the network.
-    ///
-    /// # Errors
-    /// Why it is none: it is malformed, or none of the request's gateways signed it.
-    fn submit(&self, message: Bytes) -> Result<(), &'static str>;
-    /// The latest answer of each gateway to each of these requests.
-    ///
-    /// # Errors
-    /// Why the node cannot tell.
-    fn answers(&self, requests: &[U256]) -> Result<Vec<Bytes>, &'static str>;
-}
-
-/// The gateway that runs inside this node.
-pub trait GatewayView: Send + Sync {
-    /// Its state, as JSON.
-    fn status(&self) -> Value;
-}
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "pervade_gatewayStatus", 0, |api, _| {

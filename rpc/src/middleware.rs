@@ -4,11 +4,10 @@
 //! submitted transactions wait for one sync of the pool's journal and not for fifty.
 use crate::{
     RpcError,
-    api::Cost,
+    api::{self, Cost},
     clients::{Budget, CallUnderWay, Caller},
     http::Transport,
     limits::BATCH_CONCURRENCY,
-    registration,
 };
 use alloy_primitives::map::HashMap;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -47,11 +46,7 @@ struct Method {
 impl Methods {
     /// All methods of a listener; `http` and `ws` say over which transports the namespace of a method is served. The
     /// names come from the code and not from clients, so the metrics have as many labels as there are methods.
-    pub(crate) fn new(
-        methods: &[registration::Method],
-        http: impl Fn(&str) -> bool,
-        ws: impl Fn(&str) -> bool,
-    ) -> Self {
+    pub(crate) fn new(methods: &[api::Method], http: impl Fn(&str) -> bool, ws: impl Fn(&str) -> bool) -> Self {
         let method = |name: &'static str, cost| Method {
             http: http(name),
             ws: ws(name),

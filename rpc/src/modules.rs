@@ -4,16 +4,14 @@ use crate::{
     api::{Cost, Json, Module, asynchronous, json, light},
     http::Transport,
     params::Arguments,
-    reference::openrpc,
 };
 use jsonrpsee::server::RegisterMethodError;
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{collections::BTreeMap, sync::OnceLock};
 
 /// Version of every namespace, as geth has it.
 const VERSION: &str = "1.0";
 /// All methods with their parameters, for tools that make clients (OpenRPC).
-static DOCUMENT: LazyLock<Result<Json, String>> =
-    LazyLock::new(|| json(&openrpc()?).map_err(|error| error.to_string()));
+static DOCUMENT: OnceLock<Result<Json, String>> = OnceLock::new();
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     asynchronous(module, "rpc_modules", 0, Cost::Light, |params, api, extensions| async move {
@@ -22,7 +20,10 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let served = if over_ws { &api.namespaces.ws } else { &api.namespaces.http };
         json(&served.iter().map(|name| (name.as_str(), VERSION)).chain([("rpc", VERSION)]).collect::<BTreeMap<_, _>>())
     })?;
-    light(module, "rpc_discover", 0, |_, _| DOCUMENT.clone().map_err(|reason| RpcError::Internal { reason }))?;
+    light(module, "rpc_discover", 0, |api, _| {
+        let document = DOCUMENT.get_or_init(|| json(&(api.describe)()?).map_err(|error| error.to_string()));
+        document.clone().map_err(|reason| RpcError::Internal { reason })
+    })?;
     // Hardhat Ignition waits for five confirmations unless a block is there for each transaction. It is here, and final.
     light(module, "hardhat_getAutomine", 0, |api, _| json(&api.spec().pervade().is_some()))
 }

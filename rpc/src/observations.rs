@@ -37,15 +37,6 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     })
 }
 
-/// A block, and what it says.
-#[derive(Debug, Clone)]
-pub struct ObservedBlock {
-    /// Its number.
-    pub number: u64,
-    /// In its order.
-    pub observations: Vec<ObservationRecord>,
-}
-
 /// Which blocks, and which page.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]

@@ -1,79 +1,32 @@
 //! Starts the servers.
 use crate::{
-    NetworkControl, OperatorControl, RpcConfig,
+    RpcConfig, RpcContext,
     access::AccessLists,
-    admin,
-    api::{Api, Module},
-    browse,
+    api::Api,
     cbor::CborLayer,
     clients::serve_http,
-    cluster::Cluster,
-    database, debug, eth, gateway,
-    gateway::{AnswerBoard, GatewayView},
     gzip::GzipLayer,
-    http::{Access, AccessLayer, Probe, cors},
+    http::{Access, AccessLayer, cors},
     ipc,
     limits::STOP_TIME_MAX,
     local::LocalCalls,
+    methods::module,
     middleware::{CallLayer, Methods},
-    modules, net, observations,
-    observations::ObservedBlock,
-    otterscan, pervade, receipt_proof, subscribe, testing, things,
+    reference::openrpc,
     threads::Threads,
-    trace, txpool, web3,
 };
-use alloy_signer_local::PrivateKeySigner;
 use jsonrpsee::{
     server::{
-        BatchRequestConfig, IdProvider, PingConfig, RegisterMethodError, Server, ServerConfig, ServerHandle,
+        BatchRequestConfig, IdProvider, PingConfig, Server, ServerConfig, ServerHandle,
         middleware::rpc::RpcServiceBuilder, stop_channel,
     },
     types::SubscriptionId,
 };
-use pervade_chainspec::ChainSpec;
-use pervade_storage::{ExecutedBlock, Storage};
-use pervade_txpool::TxPool;
 use std::{io, net::SocketAddr, sync::Arc};
-use tokio::{
-    net::{TcpListener, UnixListener},
-    sync::broadcast,
-};
+use tokio::net::{TcpListener, UnixListener};
 
 /// Namespaces that can be served.
 pub const NAMESPACES: [&str; 9] = ["eth", "net", "web3", "txpool", "pervade", "debug", "trace", "ots", "testing"];
-
-/// What the handlers read.
-#[derive(Clone)]
-pub struct RpcContext {
-    /// The chain.
-    pub spec: Arc<ChainSpec>,
-    /// Blocks and state.
-    pub storage: Storage,
-    /// The pool.
-    pub pool: TxPool,
-    /// Every new head, in order, after it is durable.
-    pub heads: broadcast::Sender<ExecutedBlock>,
-    /// Every new block with what it says, in order, after the canonical index has it.
-    pub observed: broadcast::Sender<Arc<ObservedBlock>>,
-    /// The network that this node is part of.
-    pub cluster: Cluster,
-    /// The same network, as the operator changes it.
-    pub control: Option<Arc<dyn NetworkControl>>,
-    /// The node's settings, as the operator changes them.
-    pub operator: Option<Arc<dyn OperatorControl>>,
-    /// Where the signed answers of gateways meet.
-    pub answers: Option<Arc<dyn AnswerBoard>>,
-    /// The gateway inside this node.
-    pub gateway: Option<Arc<dyn GatewayView>>,
-    /// Accounts that the node signs for: those of a development network.
-    pub accounts: Vec<PrivateKeySigner>,
-    /// `web3_clientVersion`.
-    pub client_version: String,
-    /// `GET /health`: the process works, no write has failed.
-    pub health: Probe,
-    /// `GET /ready`: the node serves its chain.
-    pub ready: Probe,
-}
 
 /// Running servers. Dropping it stops them.
 #[derive(Debug)]
@@ -137,7 +90,7 @@ struct Started {
 
 async fn start(config: RpcConfig, context: RpcContext) -> Result<Started, io::Error> {
     let (health, ready) = (context.health.clone(), context.ready.clone());
-    let api = Arc::new(Api::new(context, &config));
+    let api = Arc::new(Api::new(context, &config, openrpc));
     let lists = AccessLists::new(&config);
     let access =
         Arc::new(Access { lists: lists.clone(), health, ready, clients: api.clients.clone(), page: config.page });
@@ -249,30 +202,6 @@ impl Listener<'_> {
             Serves::Both => settings.build(),
         }
     }
-}
-
-/// All methods there are.
-pub(crate) fn module() -> Result<Module, RegisterMethodError> {
-    let mut module = Module::default();
-    admin::register(&mut module)?;
-    eth::register(&mut module)?;
-    modules::register(&mut module)?;
-    debug::register(&mut module)?;
-    trace::register(&mut module)?;
-    otterscan::register(&mut module)?;
-    testing::register(&mut module)?;
-    net::register(&mut module)?;
-    web3::register(&mut module)?;
-    txpool::register(&mut module)?;
-    pervade::register(&mut module)?;
-    database::register(&mut module)?;
-    things::register(&mut module)?;
-    observations::register(&mut module)?;
-    browse::register(&mut module)?;
-    receipt_proof::register(&mut module)?;
-    subscribe::register(&mut module)?;
-    gateway::register(&mut module)?;
-    Ok(module)
 }
 
 /// Whether the namespace of a method is among these. What says whom a client talks to is served everywhere.

@@ -1,10 +1,10 @@
 //! `pervade_subscribe`: observations as the canonical index gets them, and what becomes of requests, over a WebSocket.
 use crate::{
-    RpcError,
+    ObservedBlock, RpcError,
     api::{Api, Module, json, subscription},
     convert::Quantity,
     eth::LogCursor,
-    observations::{Entries, FilterArguments, ObservedBlock, fits},
+    observations::{Entries, FilterArguments, fits},
     params::{Arguments, Number, Text},
     subscription::{Lag, Subscriber, ended, serve},
     things::{STATUSES, named},

@@ -3,7 +3,7 @@ use super::{
     Clients, Connection,
     connection::STREAMS_MAX,
     socket::Socket,
-    stream::{Delivery, Download, Streams, Upload},
+    stream::{Delivery, Download, SWEEP_PERIOD, Streams, Upload},
 };
 use hyper::{
     Request, Response, Version,
@@ -32,8 +32,6 @@ use tower::{Service, ServiceExt};
 
 /// Files at the end of the process's limit that no client gets: with them the database opens its next log.
 const FILES_RESERVED: u64 = 64;
-/// How often those are looked for that are idle, or do not take their answers.
-pub(super) const SWEEP_PERIOD: Duration = Duration::from_millis(250);
 /// Pause after a socket that could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Time for the head of a request, and for both sides to agree on a cipher.

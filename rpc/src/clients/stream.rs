@@ -5,7 +5,7 @@
 //!  Streams: a task for each request ─> service ─> Download: pieces of the answer, each when the one before is written
 //!     └ ends the task, which resets the stream, if nobody takes a piece
 //! ```
-use super::{Client, Connection, Exchange, listener::SWEEP_PERIOD};
+use super::{Client, Connection, Exchange};
 use hyper::{
     body::{Body, Bytes, Frame, Incoming, SizeHint},
     rt::Executor,
@@ -17,9 +17,12 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
-    time::Instant,
+    time::{Duration, Instant},
 };
 use tokio::{sync::oneshot, task_local, time::sleep};
+
+/// How often those are looked for that are idle, or do not take their answers.
+pub(super) const SWEEP_PERIOD: Duration = Duration::from_millis(250);
 
 /// Bytes of an answer that are on their way at a time: one frame.
 const PIECE_BYTES: usize = 16 * 1024;

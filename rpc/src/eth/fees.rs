@@ -9,11 +9,10 @@ use crate::{
 };
 use alloy_consensus::{Header, Transaction as _};
 use jsonrpsee::server::RegisterMethodError;
-use parking_lot::Mutex;
 use pervade_chainspec::BaseFeeRule;
 use pervade_storage::RecoveredBlock;
 use serde::Serialize;
-use std::{collections::BTreeMap, time::Instant};
+use std::time::Instant;
 
 /// Blocks whose tips make the suggestion.
 const SAMPLE_BLOCKS: u64 = 20;
@@ -46,11 +45,6 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 fn next_base_fee(api: &Api, parent: &Header) -> Result<Option<u64>, RpcError> {
     Ok(api.spec().next_base_fee(parent, api.next_forks(parent)?))
 }
-
-/// The lowest tips of the latest blocks, by their numbers. Blocks do not change: each is looked through once, as it may have a hundred
-/// thousand transactions, and wallets ask all the time.
-#[derive(Debug, Default)]
-pub(crate) struct RecentTips(Mutex<BTreeMap<u64, Vec<u128>>>);
 
 /// The 60th percentile of the lowest tips of recent blocks. Where the chain does not price by demand, nothing.
 pub(super) fn suggested_tip(api: &Api) -> Result<u128, RpcError> {

@@ -1,11 +1,11 @@
 //! `eth_getLogs`: the index names the blocks, only those are read.
-use super::log_query::{Blocks, LogArguments, LogQuery};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy},
     block_id::{BlockId, BlockNumber},
     convert::{LogJson, Place},
     limits::{LOG_BYTES_MAX, LOG_INDEX_BLOCKS, LOG_INDEX_PAGE},
+    log_query::{Blocks, LogArguments, LogQuery},
     params::Arguments,
 };
 use alloy_primitives::Log;

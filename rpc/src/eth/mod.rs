@@ -8,7 +8,6 @@ mod config;
 mod fees;
 mod fill;
 mod filters;
-mod log_query;
 mod logs;
 mod proof;
 mod receipts;
@@ -18,9 +17,7 @@ mod submit;
 mod subscribe;
 mod transactions;
 
-pub(crate) use fees::RecentTips;
-pub(crate) use filters::Filters;
-pub(crate) use log_query::{LogArguments, LogQuery};
+pub(crate) use crate::log_query::{LogArguments, LogQuery};
 pub(crate) use logs::{LogCursor, LogPosition, log_json, matching};
 pub(crate) use receipts::receipts_json;
 pub(crate) use transactions::raw_transaction;

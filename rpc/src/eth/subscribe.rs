@@ -1,12 +1,10 @@
 //! `eth_subscribe`: new heads, logs and pooled transactions over a WebSocket.
-use super::{
-    log_query::{Blocks, LogArguments, LogQuery},
-    logs::{LogCursor, LogPosition, log_json},
-};
+use super::logs::{LogCursor, LogPosition, log_json};
 use crate::{
     RpcError,
     api::{Api, Json, Module, json, subscription},
     convert::{HeaderJson, TransactionJson},
+    log_query::{Blocks, LogArguments, LogQuery},
     params::{Arguments, Text},
     subscription::{End, Lag, Subscriber, ended, once, serve},
 };

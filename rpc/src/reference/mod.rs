@@ -15,9 +15,8 @@ mod others;
 mod page;
 
 use crate::{
-    api::{Cost, Module},
-    registration::Method,
-    server,
+    api::{Cost, Method, Module},
+    methods,
 };
 use failures::Failure;
 pub use notation::Fault;
@@ -57,7 +56,7 @@ struct Described<'a> {
 /// # Errors
 /// What `methods.txt` or `types.txt` has wrong.
 pub fn openrpc() -> Result<Value, Fault> {
-    let module = server::module().map_err(|error| error.to_string())?;
+    let module = methods::module().map_err(|error| error.to_string())?;
     let methods = sections(&module)?.iter().flat_map(|section| &section.methods).map(method).collect::<Vec<_>>();
     let schemas = types()?.into_iter().map(|(name, _, schema)| (name.to_owned(), schema)).collect::<Map<_, _>>();
     Ok(json!({

@@ -6,7 +6,7 @@ use super::{
     others::{NODES, reason},
     sections, types,
 };
-use crate::{api::Cost, server};
+use crate::{api::Cost, methods};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Around what is written here.
@@ -66,7 +66,7 @@ fn code(text: &str) -> String {
 }
 
 fn methods() -> Result<String, Fault> {
-    let module = server::module().map_err(|error| error.to_string())?;
+    let module = methods::module().map_err(|error| error.to_string())?;
     let section = |section: &super::Section<'_>| {
         let introduction = match section.introduction.join("\n").trim() {
             "" => String::new(),
@@ -114,7 +114,7 @@ fn names(methods: &str) -> impl Iterator<Item = String> {
 
 /// What the others have and this node has not, by namespace.
 fn others() -> Result<String, Fault> {
-    let module = server::module().map_err(|error| error.to_string())?;
+    let module = methods::module().map_err(|error| error.to_string())?;
     let mut missing = BTreeMap::<String, BTreeSet<String>>::new();
     for name in NODES.iter().flat_map(|(_, methods)| names(methods)) {
         let is_here = module.methods().iter().any(|method| method.name == name);

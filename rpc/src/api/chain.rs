@@ -3,20 +3,19 @@ use crate::{
     RpcConfig, RpcContext, RpcError, RpcLimits,
     block_id::{BlockId, BlockNumber},
     clients::Clients,
-    eth::{Filters, RecentTips},
+    filters::Filters,
     heavy::Heavy,
     limits::FILTER_IDLE_MAX,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{U256, hex};
+use parking_lot::Mutex;
 use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_storage::{RecoveredBlock, StateView, Storage};
 use pervade_txpool::TxPool;
 use serde::Serialize;
-use serde_json::value::RawValue;
-use std::{fmt::Write, sync::Arc, time::Instant};
-
-pub(crate) use crate::registration::{Cost, Module, asynchronous, heavy, light, state, subscription};
+use serde_json::{Value, value::RawValue};
+use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Instant};
 
 /// An answer, already written.
 pub(crate) type Json = Box<RawValue>;
@@ -43,7 +42,16 @@ pub(crate) struct Api {
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
     pub(crate) namespaces: Namespaces,
+    pub(crate) describe: Describe,
 }
+
+/// The lowest tips of the latest blocks, by their numbers. Blocks do not change: each is looked through once, as it may have a hundred
+/// thousand transactions, and wallets ask all the time.
+#[derive(Debug, Default)]
+pub(crate) struct RecentTips(pub(crate) Mutex<BTreeMap<u64, Vec<u128>>>);
+
+/// Builds the OpenRPC document.
+type Describe = fn() -> Result<Value, String>;
 
 /// What is served, by transport.
 pub(crate) struct Namespaces {
@@ -53,13 +61,13 @@ pub(crate) struct Namespaces {
 
 impl Api {
     /// For the servers and for tests. Heavy work runs on the blocking threads of the present runtime, which also removes idle filters.
-    pub(crate) fn new(context: RpcContext, config: &RpcConfig) -> Self {
+    pub(crate) fn new(context: RpcContext, config: &RpcConfig, describe: Describe) -> Self {
         let limits = config.limits.clone();
         let clients = Clients::new(&limits);
         let heavy = Heavy::new(clients.turns().clone());
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
-        Self { context, limits, clients, heavy, filters, tips, namespaces }
+        Self { context, limits, clients, heavy, filters, tips, namespaces, describe }
     }
 
     pub(crate) fn storage(&self) -> &Storage {

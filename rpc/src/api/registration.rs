@@ -1,11 +1,6 @@
 //! [`Module`]: how methods are registered, each with what a call of it costs.
-use crate::{
-    RpcError,
-    api::{Api, Json},
-    block_id::BlockId,
-    clients::Caller,
-    params::Arguments,
-};
+use super::chain::{Api, Json};
+use crate::{RpcError, block_id::BlockId, clients::Caller, params::Arguments};
 use jsonrpsee::{
     Extensions, PendingSubscriptionSink, RpcModule,
     server::{IntoSubscriptionCloseResponse, RegisterMethodError},

@@ -1,0 +1,30 @@
+//! The list of all methods, for the servers and for the reference.
+use crate::{
+    admin, api::Module, browse, database, debug, eth, gateway, modules, net, observations, otterscan, pervade,
+    receipt_proof, subscribe, testing, things, trace, txpool, web3,
+};
+use jsonrpsee::server::RegisterMethodError;
+
+/// All methods there are.
+pub(crate) fn module() -> Result<Module, RegisterMethodError> {
+    let mut module = Module::default();
+    admin::register(&mut module)?;
+    eth::register(&mut module)?;
+    modules::register(&mut module)?;
+    debug::register(&mut module)?;
+    trace::register(&mut module)?;
+    otterscan::register(&mut module)?;
+    testing::register(&mut module)?;
+    net::register(&mut module)?;
+    web3::register(&mut module)?;
+    txpool::register(&mut module)?;
+    pervade::register(&mut module)?;
+    database::register(&mut module)?;
+    things::register(&mut module)?;
+    observations::register(&mut module)?;
+    browse::register(&mut module)?;
+    receipt_proof::register(&mut module)?;
+    subscribe::register(&mut module)?;
+    gateway::register(&mut module)?;
+    Ok(module)
+}
