@@ -2,9 +2,7 @@
 use crate::{
     Account, AccountProof, Call, CertifiedHeader, ChainIdentity, ClientError, Fees, Key, LightClient, Node, ProofError,
     ProvedAccount, ProvedReceipt, ReceiptProof, SignedTransaction, ValidatorChange, ValidatorConfig,
-    light::HISTORY_ADDRESS,
-    node::{bytes, read},
-    row_slots, verify_row,
+    light::HISTORY_ADDRESS, node::read, row_slots, verify_row,
 };
 use alloc::{vec, vec::Vec};
 use alloy_consensus::Header;
@@ -116,11 +114,20 @@ impl<N: Node> Chain<N> {
             return Ok(short);
         }
         let call = IContractDatabase::getCall { database, table, key };
-        let call = json!({ "to": CONTRACT_DATABASE_ADDRESS, "input": Bytes::from(call.abi_encode()) });
-        let answer = bytes("eth_call", self.node.call("eth_call", vec![call, self.block()]).await?)?;
+        let answer = self.call(Address::ZERO, CONTRACT_DATABASE_ADDRESS, &call.abi_encode()).await?;
         let value = IContractDatabase::getCall::abi_decode_returns(&answer)
             .map_err(|_| ProofError::Malformed { what: "a value" })?;
         Ok(verify_row(&proved.slots, &value)?)
+    }
+
+    /// The output of a read-only call at the block that is believed. **Not proved**: the node executes it. [`Self::account`] and
+    /// [`Self::row`] read state with proofs.
+    ///
+    /// # Errors
+    /// The node does not answer, or the call reverts.
+    pub async fn call(&self, from: Address, to: Address, input: &[u8]) -> Result<Bytes, ClientError> {
+        let call = json!({ "from": from, "to": to, "input": Bytes::copy_from_slice(input) });
+        ask(&self.node, "eth_call", vec![call, self.block()]).await
     }
 
     /// What came of a transaction; `None` if the node knows of none. Walks on if its block is ahead of what is believed.
@@ -129,10 +136,18 @@ impl<N: Node> Chain<N> {
     /// The node does not answer, or what it says is not proved. [`ProofError::Ancestor`]: the block is more than 8,191 before the
     /// head, and before the one that this client began with.
     pub async fn receipt(&mut self, transaction: B256) -> Result<Option<ProvedReceipt>, ClientError> {
+        Ok(self.located_receipt(transaction).await?.map(|(_, receipt)| receipt))
+    }
+
+    /// A receipt with its proved position: block number and transaction index.
+    pub(crate) async fn located_receipt(
+        &mut self,
+        transaction: B256,
+    ) -> Result<Option<((u64, u64), ProvedReceipt)>, ClientError> {
         let proof: Option<ReceiptProof> = ask(&self.node, "pervade_getReceiptProof", vec![json!(transaction)]).await?;
         let Some(proof) = proof else { return Ok(None) };
         let header = self.header(&proof.header).await?;
-        Ok(Some(proof.verify(&header, transaction)?))
+        Ok(Some(((header.number, proof.transaction_index.to()), proof.verify(&header, transaction)?)))
     }
 
     /// Proves that a header is the chain's.
@@ -247,7 +262,7 @@ async fn walk(node: &impl Node, light: &mut LightClient, to: Value) -> Result<us
     })
 }
 
-async fn ask<T: DeserializeOwned>(
+pub(crate) async fn ask<T: DeserializeOwned>(
     node: &impl Node,
     method: &'static str,
     params: Vec<Value>,

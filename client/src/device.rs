@@ -1,5 +1,5 @@
 //! [`Device`]: a thing that speaks for itself.
-use crate::{Key, KeyError, key::signature};
+use crate::{Key, KeyError, cose, key::signature};
 use alloc::{borrow::ToOwned, format, string::String};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_contracts::{Answer, DeviceMessage, IThings, Register, digest};
@@ -12,18 +12,34 @@ pub fn message_json(message: &IThings::Message) -> String {
     )
 }
 
+/// How a device encodes its signatures. The chain accepts both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignatureFormat {
+    /// 64 or 65 bytes.
+    Raw,
+    /// COSE_Sign1 (RFC 9052) with the digest as its payload.
+    Cose,
+}
+
 /// A thing with its key, on a chain.
 #[derive(Debug, Clone)]
 pub struct Device<K> {
     id: String,
     key: K,
     chain_id: u64,
+    format: SignatureFormat,
 }
 
 impl<K: Key> Device<K> {
     /// The thing with this id, a URI.
     pub fn new(id: &str, key: K, chain_id: u64) -> Self {
-        Self { id: id.to_owned(), key, chain_id }
+        Self { id: id.to_owned(), key, chain_id, format: SignatureFormat::Raw }
+    }
+
+    /// The same device with another signature format than [`SignatureFormat::Raw`].
+    #[must_use]
+    pub fn with_format(self, format: SignatureFormat) -> Self {
+        Self { format, ..self }
     }
 
     /// Its id, as its description has it.
@@ -47,7 +63,7 @@ impl<K: Key> Device<K> {
             keyType: self.key.key_type(),
             key: self.key.public_key(),
             description: Bytes::copy_from_slice(description),
-            possession: signature(&self.key, &digest(&signed, self.chain_id))?,
+            possession: self.sign(&digest(&signed, self.chain_id))?,
         })
     }
 
@@ -77,7 +93,7 @@ impl<K: Key> Device<K> {
             observedAtMs: observed_at_ms,
             mappingId: mapping_id,
             payload: Bytes::copy_from_slice(payload),
-            signature: signature(&self.key, &digest(&signed, self.chain_id))?,
+            signature: self.sign(&digest(&signed, self.chain_id))?,
         })
     }
 
@@ -98,6 +114,13 @@ impl<K: Key> Device<K> {
             resultHash: keccak256(result),
             observedAtMs: observed_at_ms,
         };
-        signature(&self.key, &digest(&signed, self.chain_id))
+        self.sign(&digest(&signed, self.chain_id))
+    }
+
+    fn sign(&self, digest: &B256) -> Result<Bytes, KeyError> {
+        match self.format {
+            SignatureFormat::Raw => signature(&self.key, digest),
+            SignatureFormat::Cose => cose::sign1(&self.key, digest),
+        }
     }
 }

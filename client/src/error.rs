@@ -15,6 +15,9 @@ pub enum KeyError {
     /// What came back is not this key's signature.
     #[error("the signature is not of this key")]
     WrongSignature,
+    /// COSE_Sign1 with Ed25519 signs more than 32 bytes.
+    #[error("the key signs digests only: COSE_Sign1 with Ed25519 needs `sign_message`")]
+    DigestsOnly,
     /// The secure element refused or failed.
     #[error("the key's device: {0}")]
     Device(&'static str),
@@ -65,6 +68,12 @@ pub enum ProofError {
     /// The receipt is not that of this place of the block.
     #[error("the receipt is not that of the transaction")]
     Receipt,
+    /// The node listed a log that no proved receipt of the requested blocks has.
+    #[error("transaction {transaction} has no such log in the requested blocks")]
+    Log {
+        /// Hash of the transaction that the node named.
+        transaction: B256,
+    },
     /// The block is not an ancestor of one that is believed.
     #[error("block {number} is not the chain's")]
     Ancestor {

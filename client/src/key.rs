@@ -19,6 +19,13 @@ pub trait Key {
     /// # Errors
     /// Whatever keeps the key refuses.
     fn sign(&self, digest: &B256) -> Result<[u8; 64], KeyError>;
+    /// Ed25519 only, and only for COSE_Sign1: signs a message of any length.
+    ///
+    /// # Errors
+    /// As [`Self::sign`]; [`KeyError::DigestsOnly`] unless it is implemented.
+    fn sign_message(&self, _message: &[u8]) -> Result<[u8; 64], KeyError> {
+        Err(KeyError::DigestsOnly)
+    }
 }
 
 impl<K: Key + ?Sized> Key for &K {
@@ -32,6 +39,10 @@ impl<K: Key + ?Sized> Key for &K {
 
     fn sign(&self, digest: &B256) -> Result<[u8; 64], KeyError> {
         (**self).sign(digest)
+    }
+
+    fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
+        (**self).sign_message(message)
     }
 }
 

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The core speaks to nobody: bytes go in, bytes come out. It needs neither `std` nor a clock, randomness or a file system. With the
-//! feature `http`, `Chain` asks nodes for all this.
+//! feature `http`, `Chain` asks nodes for all this; with `blocking`, `blocking::Chain` does so without async.
 //! Nodes are not trusted: whatever one answers is a type that gives out its content only when the proof holds.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![no_std]
@@ -37,12 +37,17 @@ extern crate alloc;
 extern crate std;
 
 mod account;
+#[cfg(feature = "blocking")]
+pub mod blocking;
 #[cfg(feature = "http")]
 mod chain;
+mod cose;
 mod device;
 mod error;
 mod key;
 mod light;
+#[cfg(feature = "http")]
+mod logs;
 mod memory_keys;
 #[cfg(feature = "http")]
 mod node;
@@ -55,10 +60,12 @@ mod row;
 pub use account::{Account, Call, Fees, SignedTransaction};
 #[cfg(feature = "http")]
 pub use chain::Chain;
-pub use device::{Device, message_json};
+pub use device::{Device, SignatureFormat, message_json};
 pub use error::{KeyError, ProofError};
 pub use key::Key;
 pub use light::{CertifiedHeader, HISTORY_ADDRESS, LightClient, ValidatorChange};
+#[cfg(feature = "http")]
+pub use logs::{LogWatch, ProvedLog};
 pub use memory_keys::{Ed25519Key, P256Key, Secp256k1Key};
 #[cfg(feature = "http")]
 pub use node::{ClientError, HttpNode, Node};

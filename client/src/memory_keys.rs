@@ -86,6 +86,10 @@ impl Key for Ed25519Key {
     }
 
     fn sign(&self, digest: &B256) -> Result<[u8; 64], KeyError> {
-        Ok(self.0.sign(digest.as_slice()).to_bytes())
+        self.sign_message(digest.as_slice())
+    }
+
+    fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
+        Ok(self.0.sign(message).to_bytes())
     }
 }

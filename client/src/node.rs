@@ -42,6 +42,8 @@ pub enum ClientError {
         code: i32,
         /// Its message.
         message: String,
+        /// Revert data of a call; empty if there is none.
+        data: Bytes,
     },
     /// The answer is not proved.
     #[error("the node's answer does not hold: {0}")]
@@ -111,16 +113,12 @@ impl Node for HttpNode {
         };
         answer.map_err(|error| match error {
             RpcError::Call(error) => {
-                ClientError::Refused { method, code: error.code(), message: error.message().into() }
+                let data = error.data().and_then(|data| serde_json::from_str(data.get()).ok()).unwrap_or_default();
+                ClientError::Refused { method, code: error.code(), message: error.message().into(), data }
             }
             error => ClientError::Node { method, reason: error.to_string() },
         })
     }
-}
-
-/// Calldata and other bytes of an answer.
-pub(crate) fn bytes(method: &'static str, answer: Value) -> Result<Bytes, ClientError> {
-    read(method, answer)
 }
 
 /// Reads an answer.

@@ -1,7 +1,7 @@
 //! The clients in other languages sign as this one does: all compare their messages with `clients/messages.jsonl`.
 #![allow(clippy::unwrap_used)]
 use alloy_primitives::B256;
-use pervade_client::{Device, Ed25519Key, Key, P256Key, Secp256k1Key, message_json};
+use pervade_client::{Device, Ed25519Key, Key, P256Key, Secp256k1Key, SignatureFormat, message_json};
 use std::{env, fs, path::Path};
 
 const SECRET: B256 = B256::repeat_byte(7);
@@ -10,10 +10,13 @@ const CHAIN_ID: u64 = 1337;
 const OBSERVED_AT_MS: u64 = 1_700_000_000_000;
 
 fn line(name: &str, key: &dyn Key) -> String {
-    let message = Device::new(ID, key, CHAIN_ID).message((1, 5), OBSERVED_AT_MS, B256::ZERO, b"21.5").unwrap();
-    let (public_key, message) = (key.public_key(), message_json(&message));
+    let [message, cose] = [SignatureFormat::Raw, SignatureFormat::Cose].map(|format| {
+        let device = Device::new(ID, key, CHAIN_ID).with_format(format);
+        message_json(&device.message((1, 5), OBSERVED_AT_MS, B256::ZERO, b"21.5").unwrap())
+    });
+    let public_key = key.public_key();
     format!(
-        r#"{{"keyType":"{name}","key":"{SECRET}","publicKey":"{public_key}","id":"{ID}","chainId":{CHAIN_ID},"generation":1,"message":{message}}}"#
+        r#"{{"keyType":"{name}","key":"{SECRET}","publicKey":"{public_key}","id":"{ID}","chainId":{CHAIN_ID},"generation":1,"message":{message},"cose":{cose}}}"#
     ) + "\n"
 }
 

@@ -169,6 +169,12 @@ pub enum NodeError {
     /// The gateway's configuration cannot be used.
     #[error("gateway: {0}")]
     Gateway(Box<GatewayError>),
+    /// The arguments of a contract call are invalid, or the call fails.
+    #[error("{reason}")]
+    Call {
+        /// What is wrong and what to do.
+        reason: String,
+    },
     /// A device cannot sign, has no link, or does not believe a node.
     #[error("device: {0}")]
     Device(Box<OutboxError>),

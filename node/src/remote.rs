@@ -2,23 +2,28 @@
 use crate::NodeError;
 use alloy_primitives::{Address, Bytes, U64};
 use alloy_sol_types::{SolCall, SolInterface};
+use jsonrpsee::{
+    core::{ClientError, client::ClientT, http_helpers::HttpError, traits::ToRpcParams},
+    http_client::{HttpClient, transport},
+};
 use pervade_contracts::{IGovernance, IThings};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Value, json, value::RawValue};
 use std::time::Duration;
 
 /// Longest wait for an answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// Largest answer that is read, bytes: 256 changes of the largest validator set fit.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const ANSWER_BYTES_MAX: u32 = 64 << 20;
+/// jsonrpsee has one time limit for all calls. Each call here has its own, which is shorter.
+const CLIENT_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// What a function of a precompile says that refuses, if these bytes are it.
-fn custom_error(data: &str) -> Option<String> {
-    let output: Bytes = data.parse().ok()?;
-    if let Ok(refusal) = IGovernance::IGovernanceErrors::abi_decode(&output) {
+fn custom_error(output: &[u8]) -> Option<String> {
+    if let Ok(refusal) = IGovernance::IGovernanceErrors::abi_decode(output) {
         return Some(vote_refusal(refusal));
     }
-    IThings::IThingsErrors::abi_decode(&output).ok().map(|error| format!("{error:?}"))
+    IThings::IThingsErrors::abi_decode(output).ok().map(|error| format!("{error:?}"))
 }
 
 /// Why Governance refuses, for people.
@@ -45,13 +50,16 @@ fn vote_refusal(refusal: IGovernance::IGovernanceErrors) -> String {
 #[derive(Debug, Clone)]
 pub struct Remote {
     url: String,
-    client: reqwest::Client,
+    /// `None` if the URL is invalid: every call says so.
+    client: Option<HttpClient>,
 }
 
 impl Remote {
     /// The node at `url`, `http://host:port`.
     pub fn new(url: impl Into<String>) -> Self {
-        Self { url: url.into(), client: reqwest::Client::new() }
+        let url = url.into();
+        let builder = HttpClient::builder().max_response_size(ANSWER_BYTES_MAX).request_timeout(CLIENT_TIME_MAX);
+        Self { client: builder.build(&url).ok(), url }
     }
 
     /// An answer that is none, or not what it should be.
@@ -102,51 +110,69 @@ impl Remote {
         params: Value,
         time_max: Duration,
     ) -> Result<T, NodeError> {
-        let wrong = |reason: String| self.wrong(reason);
-        let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let answer = async {
-            let mut response = self.client.post(&self.url).json(&body).send().await.map_err(|e| wrong(why(&e)))?;
-            let mut bytes = Vec::new();
-            while let Some(chunk) = response.chunk().await.map_err(|e| wrong(why(&e)))? {
-                if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
-                    return Err(wrong(format!("{method}: the answer is longer than {ANSWER_BYTES_MAX} bytes")));
-                }
-                bytes.extend_from_slice(&chunk);
-            }
-            Ok(bytes)
+        let Some(client) = &self.client else {
+            return Err(self.wrong("is no URL of a node, such as http://127.0.0.1:8545".into()));
         };
-        let bytes = tokio::time::timeout(time_max, answer)
-            .await
-            .map_err(|_| wrong(format!("{method}: no answer within {} s", time_max.as_secs_f32())))??;
-        read_answer(method, &bytes).map_err(wrong)
+        request(client, method, params, time_max).await.map_err(|reason| self.wrong(reason))
     }
 }
 
-/// Why a request failed. The error itself says only that it did, its last cause why.
-fn why(error: &reqwest::Error) -> String {
-    if error.is_builder() {
-        return "is no URL of a node, such as http://127.0.0.1:8545".to_owned();
+struct Params(Value);
+
+impl ToRpcParams for Params {
+    fn to_rpc_params(self) -> Result<Option<Box<RawValue>>, serde_json::Error> {
+        serde_json::value::to_raw_value(&self.0).map(Some)
     }
-    let mut cause: &dyn std::error::Error = error;
+}
+
+/// Calls a method over any transport.
+///
+/// # Errors
+/// Why there is no result, for people.
+pub(crate) async fn request<T: DeserializeOwned>(
+    client: &impl ClientT,
+    method: &str,
+    params: Value,
+    time_max: Duration,
+) -> Result<T, String> {
+    // As a `Value` and boxed: jsonrpsee's future is large, and would be compiled for each result type.
+    let answer = tokio::time::timeout(time_max, Box::pin(client.request::<Value, _>(method, Params(params)))).await;
+    let answer = answer.map_err(|_| format!("{method}: no answer within {} s", time_max.as_secs_f32()))?;
+    let result = answer.map_err(|error| why(method, &error))?;
+    serde_json::from_value(result).map_err(|error| format!("{method}: unexpected answer: {error}"))
+}
+
+/// Why a request failed.
+fn why(method: &str, error: &ClientError) -> String {
+    use transport::Error::{Http, Rejected};
+    let reason = match error {
+        ClientError::Call(error) => {
+            let data = error.data().and_then(|data| serde_json::from_str::<Bytes>(data.get()).ok());
+            let why = data.and_then(|data| custom_error(&data)).map(|why| format!(": {why}")).unwrap_or_default();
+            format!("{}{why}", error.message())
+        }
+        ClientError::Transport(error) => match error.downcast_ref() {
+            Some(Http(HttpError::TooLarge)) => format!("the answer is longer than {ANSWER_BYTES_MAX} bytes"),
+            Some(Http(HttpError::Malformed)) => "the answer is no JSON".to_owned(),
+            Some(Rejected { status_code: 401 }) => {
+                "HTTP status 401: the API key is not in the node's --rpc.keys".into()
+            }
+            Some(Rejected { status_code: 403 }) => "HTTP status 403: is this host in the node's --http.vhosts?".into(),
+            Some(Rejected { status_code }) => format!("HTTP status {status_code}"),
+            _ => return root_cause(error.as_ref()),
+        },
+        ClientError::RestartNeeded(error) => return why(method, error),
+        error => format!("unexpected answer: {error}"),
+    };
+    format!("{method}: {reason}")
+}
+
+/// A network error says only that the request failed; its last cause says why.
+fn root_cause(mut cause: &dyn std::error::Error) -> String {
     while let Some(next) = cause.source() {
         cause = next;
     }
     cause.to_string()
-}
-
-/// The result in an answer.
-///
-/// # Errors
-/// The answer is an error or none, or the result is not what it should be.
-pub(crate) fn read_answer<T: DeserializeOwned>(method: &str, bytes: &[u8]) -> Result<T, String> {
-    let mut answer: Value = serde_json::from_slice(bytes).map_err(|_| format!("{method}: the answer is no JSON"))?;
-    if let Some(error) = answer.get("error").filter(|error| !error.is_null()) {
-        let message = error["message"].as_str().unwrap_or("an error without message");
-        let why = error["data"].as_str().and_then(custom_error).map(|why| format!(": {why}")).unwrap_or_default();
-        return Err(format!("{method}: {message}{why}"));
-    }
-    let result = answer.get_mut("result").map(Value::take).unwrap_or_default();
-    serde_json::from_value(result).map_err(|error| format!("{method}: unexpected answer: {error}"))
 }
 
 #[cfg(test)]
@@ -167,17 +193,60 @@ mod tests {
         }
     }
 
+    /// The error of a call that is answered with this status, announced length and body.
+    async fn error_of(status: u16, length: usize, body: &str) -> String {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{body}");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream
+        };
+        tokio::join!(remote.call::<U64>("eth_call", json!([])), serve).0.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn bad_answers_are_explained() {
+        let data = Bytes::from(IGovernance::InvalidProposal { reason: "too late".into() }.abi_encode());
+        let revert = json!({ "jsonrpc": "2.0", "id": 0, "error": { "code": 3, "message": "reverted", "data": data } });
+        for (status, body, reason) in [
+            (200, revert.to_string().as_str(), "eth_call: reverted: too late"),
+            (200, r#"{"jsonrpc":"2.0","id":0,"result":[]}"#, "eth_call: unexpected answer"),
+            (200, "<html>", "no JSON"),
+            (401, "", "--rpc.keys"),
+            (403, "", "--http.vhosts"),
+            (502, "", "HTTP status 502"),
+        ] {
+            let error = error_of(status, body.len(), body).await;
+            assert!(error.contains(reason), "{error}");
+        }
+        let limit = ANSWER_BYTES_MAX as usize;
+        assert!(error_of(200, limit, "<html>").await.contains("no JSON"), "at the limit it is read");
+        assert!(error_of(200, limit + 1, "<html>").await.contains("longer than"));
+    }
+
+    #[tokio::test]
+    async fn a_silent_node_times_out() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
+        let error = remote.call_within::<Value>("eth_chainId", json!([]), Duration::from_millis(10)).await.unwrap_err();
+        assert!(error.to_string().ends_with("eth_chainId: no answer within 0.01 s"), "{error}");
+    }
+
     #[test]
     fn refusals_of_votes_are_sentences() {
         let caller = Address::repeat_byte(7);
-        let refusal = Bytes::from(IGovernance::NotAuthorized { caller }.abi_encode()).to_string();
+        let refusal = IGovernance::NotAuthorized { caller }.abi_encode();
         assert_eq!(
             custom_error(&refusal).unwrap(),
             format!("{caller} is no validator's account, and only those vote: `pervade governance show` lists them")
         );
         let status = IGovernance::ProposalStatus::Expired;
-        let refusal = Bytes::from(IGovernance::WrongStatus { status }.abi_encode()).to_string();
+        let refusal = IGovernance::WrongStatus { status }.abi_encode();
         assert!(custom_error(&refusal).unwrap().ends_with("the proposal is expired"));
-        assert_eq!(custom_error("0x01"), None);
+        assert_eq!(custom_error(&[1]), None);
     }
 }

@@ -6,6 +6,8 @@
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects
 )]
+#[cfg(feature = "blocking")]
+mod answers;
 mod c_library;
 #[cfg(feature = "http")]
 mod chain;

@@ -203,6 +203,24 @@ impl World {
         (storage.get(&slot).copied().unwrap_or_default(), storage_trie(storage, slot).1)
     }
 
+    /// What an honest node answers to `eth_getProof`.
+    #[cfg(feature = "blocking")]
+    pub fn proof_json(&self, address: Address, slots: &[B256]) -> serde_json::Value {
+        let (account, storage) = self.accounts.get(&address).cloned().unwrap_or_else(|| (absent(), Storage::new()));
+        let slot = |slot: &B256| {
+            let value = storage.get(slot).copied().unwrap_or_default();
+            serde_json::json!({ "value": value, "proof": storage_trie(&storage, *slot).1 })
+        };
+        serde_json::json!({
+            "nonce": U64::from(account.nonce),
+            "balance": account.balance,
+            "storageHash": account.storage_root,
+            "codeHash": account.code_hash,
+            "accountProof": self.state_trie(address).1,
+            "storageProof": slots.iter().map(slot).collect::<Vec<_>>(),
+        })
+    }
+
     /// What an honest node answers.
     pub fn account(&self, address: Address, slots: &[B256]) -> AccountProof {
         self.account_as(address, slots, |_| {})
@@ -256,7 +274,7 @@ fn slot_proofs(storage: &Storage, slots: &[B256], lie: impl FnOnce(&mut [U256]))
     slots.iter().zip(values).map(|(slot, value)| SlotProof::new(value, storage_trie(storage, *slot).1)).collect()
 }
 
-fn certified(chain: &ChainIdentity, header: &Header, validators: &[u64]) -> CertifiedHeader {
+pub fn certified(chain: &ChainIdentity, header: &Header, validators: &[u64]) -> CertifiedHeader {
     let encoded = Bytes::from(alloy_rlp::encode(header));
     let (height, round, block_hash) = (header.number, 1, keccak256(&encoded));
     let signed = digest(&chain.vote_bytes(VoteKind::Precommit, height, round, block_hash));

@@ -68,7 +68,7 @@ fn number(input: &Bytes) -> Option<u64> {
 }
 
 fn refused(code: i32, message: &str) -> ClientError {
-    ClientError::Refused { method: "any", code, message: message.into() }
+    ClientError::Refused { method: "any", code, message: message.into(), data: Bytes::new() }
 }
 
 fn lost() -> ClientError {

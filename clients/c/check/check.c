@@ -42,6 +42,10 @@ static void messages_are_signed_as_all_clients_do(const char *path) {
         && pervade_message_json(&key, 1337, "urn:example:device:7", &message, &room) == PERVADE_DONE;
     json[room.length] = 0;
     check(is_signed && strstr(vectors, json) != NULL, names[type]);
+    message.signature_format = PERVADE_COSE_SIGN1;
+    is_signed = pervade_message_json(&key, 1337, "urn:example:device:7", &message, &room) == PERVADE_DONE;
+    json[room.length] = 0;
+    check(is_signed && strstr(vectors, json) && strstr(json, "\"signature\":\"0xd284"), "the same with COSE_Sign1");
   }
 }
 
@@ -62,6 +66,23 @@ static void *sign_transaction(void *unused) {
   if (!transaction_status) transaction_status = pervade_registration(&key, 1337, "urn:example:device:7", owner, text("{}"), &room);
   call.input = (pervade_bytes){calldata, room.length};
   if (!transaction_status) transaction_status = pervade_transaction(&key, 1337, &call, &output, transaction_hash);
+  return unused;
+}
+
+static pervade_status cose_status[3];
+
+/* Ed25519 with COSE_Sign1, the same without the callback that it needs, and an unknown format. */
+static void *sign_cose(void *unused) {
+  pervade_secret secret = secret_of(PERVADE_ED25519);
+  pervade_key key;
+  pervade_message message = {.generation = 1, .payload = text("21.5"), .signature_format = PERVADE_COSE_SIGN1};
+  pervade_room room = {raw, sizeof raw, 0};
+  pervade_secret_key(&secret, &key);
+  cose_status[0] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &room);
+  key.sign_message = NULL;
+  cose_status[1] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &room);
+  message.signature_format++;
+  cose_status[2] = pervade_message_calldata(&key, 1337, "urn:example:device:7", &message, &room);
   return unused;
 }
 
@@ -177,6 +198,9 @@ int main(int count, char **arguments) {
   the_chain_is_followed();
   fits(sign_transaction, "a transaction");
   check(transaction_status == PERVADE_DONE, "a transaction");
+  fits(sign_cose, "a message with COSE_Sign1");
+  check(cose_status[0] == PERVADE_DONE && cose_status[1] == PERVADE_NOT_SIGNED, "COSE_Sign1 with Ed25519 needs sign_message");
+  check(cose_status[2] == PERVADE_MALFORMED, "an unknown signature format");
   fits(believe_head, "a certificate of seven validators and an account");
   check(light && proof_status[0] == PERVADE_DONE && proof_status[1] == PERVADE_DONE, "the head and an account");
   if (light) answers_are_believed_if_proved();

@@ -57,6 +57,8 @@ typedef struct {
      digest is the message. */
   int32_t (*sign)(void *element, const uint8_t digest[32], uint8_t signature[64]);
   void *element;
+  /* Ed25519 only, and only for PERVADE_COSE_SIGN1: signs a message of any length and answers 0. May be null. */
+  int32_t (*sign_message)(void *element, pervade_bytes message, uint8_t signature[64]);
 } pervade_key;
 
 /* A key in memory, for devices without a secure element: set `type` and `secret`. */
@@ -78,12 +80,16 @@ pervade_status pervade_address(const pervade_key *key, uint8_t address[20]);
 pervade_status pervade_registration(const pervade_key *key, uint64_t chain_id, const char *thing_id, const uint8_t owner[20],
                                     pervade_bytes description, pervade_room *calldata);
 
+/* Signature formats: 64 or 65 bytes, or COSE_Sign1 (RFC 9052) with the digest as its payload. The chain accepts both. */
+enum { PERVADE_RAW = 0, PERVADE_COSE_SIGN1 = 1 };
+
 typedef struct {
   uint64_t generation;     /* 1, until the thing is retired and registered again */
   uint64_t sequence;       /* counts once: a counter that outlives a restart */
   uint64_t observed_at_ms; /* unix time */
   uint8_t mapping_id[32];  /* the mapping that reads the payload; zero for none */
   pervade_bytes payload;
+  uint8_t signature_format;
 } pervade_message;
 
 /* A signed message as gateways take it from a broker. */

@@ -15,7 +15,7 @@ use core::{
     panic::PanicInfo,
     ptr, slice,
 };
-use pervade_client::{LightClient, message_json};
+use pervade_client::{KeyError, LightClient, message_json};
 
 unsafe extern "C" {
     fn malloc(bytes: usize) -> *mut c_void;
@@ -67,6 +67,11 @@ pub struct Array<T> {
 }
 
 impl<T> Array<T> {
+    /// Lends a slice to a callback, for the time of that call.
+    pub(crate) fn of(items: &[T]) -> Self {
+        Self { data: items.as_ptr(), length: items.len() }
+    }
+
     /// The things; none where there is no pointer.
     pub(crate) fn get(&self) -> &[T] {
         if self.data.is_null() {
@@ -125,6 +130,7 @@ extern "C" fn pervade_secret_key(secret: &mut Secret, key: &mut MaybeUninit<Sign
         public_key: Array { data: secret.public_key.as_ptr(), length },
         sign: Some(sign_with_secret),
         element: ptr::from_mut(secret).cast(),
+        sign_message: Some(sign_message_with_secret),
     });
     Status::Done
 }
@@ -132,7 +138,17 @@ extern "C" fn pervade_secret_key(secret: &mut Secret, key: &mut MaybeUninit<Sign
 extern "C" fn sign_with_secret(element: *mut c_void, digest: &[u8; 32], signature: &mut [u8; 64]) -> i32 {
     // SAFETY: `pervade_secret_key` has put it there, and the secret must stay where it is.
     let secret = unsafe { &*element.cast::<Secret>() };
-    match secret.sign(digest) {
+    write_signature(secret.sign(digest), signature)
+}
+
+extern "C" fn sign_message_with_secret(element: *mut c_void, message: Array<u8>, signature: &mut [u8; 64]) -> i32 {
+    // SAFETY: as in `sign_with_secret`.
+    let secret = unsafe { &*element.cast::<Secret>() };
+    write_signature(secret.sign_message(message.get()), signature)
+}
+
+fn write_signature(signed: Result<[u8; 64], KeyError>, signature: &mut [u8; 64]) -> i32 {
+    match signed {
         Ok(signed) => {
             *signature = signed;
             0

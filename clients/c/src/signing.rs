@@ -5,12 +5,15 @@ use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use alloy_sol_types::SolCall;
 use core::ffi::c_void;
 use pervade_client::{
-    Account, Call, Device, Ed25519Key, Fees, Key, KeyError, P256Key, Secp256k1Key, SignedTransaction,
+    Account, Call, Device, Ed25519Key, Fees, Key, KeyError, P256Key, Secp256k1Key, SignatureFormat, SignedTransaction,
     contracts::IThings::{self, KeyType},
 };
 
 /// What signs 32 bytes and answers 0.
 pub(crate) type Sign = extern "C" fn(element: *mut c_void, digest: &[u8; 32], signature: &mut [u8; 64]) -> i32;
+
+/// What signs a message of any length and answers 0.
+pub(crate) type SignMessage = extern "C" fn(element: *mut c_void, message: Array<u8>, signature: &mut [u8; 64]) -> i32;
 
 /// `pervade_key`: a key wherever it is.
 #[repr(C)]
@@ -19,6 +22,7 @@ pub struct SigningKey {
     pub(crate) public_key: Array<u8>,
     pub(crate) sign: Option<Sign>,
     pub(crate) element: *mut c_void,
+    pub(crate) sign_message: Option<SignMessage>,
 }
 
 impl Key for SigningKey {
@@ -35,6 +39,14 @@ impl Key for SigningKey {
         let mut signature = [0; 64];
         match self.sign.map(|sign| sign(self.element, digest, &mut signature)) {
             Some(0) => Ok(signature),
+            _ => Err(KeyError::Device("it does not sign")),
+        }
+    }
+
+    fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
+        let (sign, mut signature) = (self.sign_message.ok_or(KeyError::DigestsOnly)?, [0; 64]);
+        match sign(self.element, Array::of(message), &mut signature) {
+            0 => Ok(signature),
             _ => Err(KeyError::Device("it does not sign")),
         }
     }
@@ -71,6 +83,10 @@ impl Secret {
     pub(crate) fn sign(&self, digest: &[u8; 32]) -> Result<[u8; 64], KeyError> {
         self.with(|key| key.sign(&B256::from(*digest)))?
     }
+
+    pub(crate) fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
+        self.with(|key| key.sign_message(message))?
+    }
 }
 
 /// `pervade_message`.
@@ -81,6 +97,7 @@ pub struct Message {
     observed_at_ms: u64,
     mapping_id: [u8; 32],
     payload: Array<u8>,
+    signature_format: u8,
 }
 
 /// `pervade_call`.
@@ -115,8 +132,13 @@ pub(crate) fn message(
     id: &str,
     message: &Message,
 ) -> Result<IThings::Message, Status> {
-    let Message { generation, sequence, observed_at_ms, mapping_id, payload } = message;
-    let device = Device::new(id, key, chain_id);
+    let Message { generation, sequence, observed_at_ms, mapping_id, payload, signature_format } = message;
+    let format = match signature_format {
+        0 => SignatureFormat::Raw,
+        1 => SignatureFormat::Cose,
+        _ => return Err(Status::Malformed),
+    };
+    let device = Device::new(id, key, chain_id).with_format(format);
     Ok(device.message((*generation, *sequence), *observed_at_ms, B256::from(*mapping_id), payload.get())?)
 }
 

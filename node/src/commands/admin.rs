@@ -1,15 +1,21 @@
 //! `pervade admin`: changes a running node at its socket file (`--ipcpath`).
 use super::say;
-use crate::{NodeError, remote::read_answer};
+use crate::{NodeError, remote::request};
 use clap::{Args, Subcommand};
+use jsonrpsee::core::client::{ClientBuilder, ReceivedMessage, TransportReceiverT, TransportSenderT};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::{
-    io::{Read, Write},
-    net::Shutdown,
-    os::unix::net::UnixStream,
+    io,
     path::{Path, PathBuf},
     time::Duration,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        UnixStream,
+        unix::{OwnedReadHalf, OwnedWriteHalf},
+    },
 };
 
 /// Where a node has its socket file: in the folder that `pervade testnet` made, and as the service of the package.
@@ -135,22 +141,39 @@ fn describe(peer: &Value) -> String {
 /// Asks the node at its socket.
 fn ask<T: DeserializeOwned>(path: &Path, method: &str, params: Value) -> Result<T, NodeError> {
     let wrong = |reason: String| NodeError::Remote { url: path.display().to_string(), reason };
-    let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params }).to_string();
-    let exchange = || -> std::io::Result<Vec<u8>> {
-        let mut stream = UnixStream::connect(path)?;
-        stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
-        stream.write_all(request.as_bytes())?;
-        stream.shutdown(Shutdown::Write)?;
+    let cure = "name the socket that the node's settings have as `ipcpath`, and ask as the node's user";
+    super::block_on(async {
+        let stream = UnixStream::connect(path).await.map_err(|error| wrong(format!("{error}: {cure}")))?;
+        let (reader, writer) = stream.into_split();
+        let client = ClientBuilder::default().build_with_tokio(OneRequest(writer), OneAnswer(Some(reader)));
+        request(&client, method, params, ANSWER_TIME_MAX).await.map_err(wrong)
+    })?
+}
+
+/// Sends a request and closes its half of the socket, so that the node closes the other after its answer.
+struct OneRequest(OwnedWriteHalf);
+
+impl TransportSenderT for OneRequest {
+    type Error = io::Error;
+
+    async fn send(&mut self, request: String) -> io::Result<()> {
+        self.0.write_all(request.as_bytes()).await?;
+        self.0.shutdown().await
+    }
+}
+
+/// Reads the socket to its end.
+struct OneAnswer(Option<OwnedReadHalf>);
+
+impl TransportReceiverT for OneAnswer {
+    type Error = io::Error;
+
+    async fn receive(&mut self) -> io::Result<ReceivedMessage> {
+        let Some(reader) = self.0.take() else { return std::future::pending().await };
         let mut answer = Vec::new();
-        stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer)?;
-        Ok(answer)
-    };
-    let answer = exchange().map_err(|error| {
-        wrong(format!(
-            "{error}: name the socket that the node's settings have as `ipcpath`, and ask as the node's user"
-        ))
-    })?;
-    read_answer(method, &answer).map_err(wrong)
+        reader.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await?;
+        Ok(ReceivedMessage::Bytes(answer))
+    }
 }
 
 #[cfg(test)]

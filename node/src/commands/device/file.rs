@@ -113,6 +113,10 @@ impl Key for MemoryKey {
     fn sign(&self, digest: &B256) -> Result<[u8; 64], KeyError> {
         self.key().sign(digest)
     }
+
+    fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
+        self.key().sign_message(message)
+    }
 }
 
 pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
@@ -148,4 +152,29 @@ pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
     println!("public key {}", MemoryKey::new(args.key, &secret)?.public_key());
     println!("file       {}", args.device.display());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_client::SignatureFormat;
+    use pervade_evidence::{PublicKey, Sign1, Tally};
+
+    #[test]
+    fn the_chain_accepts_cose_signatures_of_each_kind_of_key() {
+        for kind in KeyKind::value_variants() {
+            let key = MemoryKey::new(*kind, &B256::repeat_byte(7)).unwrap();
+            let key_type = pervade_evidence::KeyType::from_index(key.key_type() as u8).unwrap();
+            let (public_key, meter) =
+                (PublicKey::from_raw(key_type, &key.public_key()).unwrap(), &mut Tally::default());
+            let [raw, cose] = [SignatureFormat::Raw, SignatureFormat::Cose].map(|format| {
+                let device = Device::new("urn:example:7", &key, 1337).with_format(format);
+                device.message((1, 5), 0, B256::ZERO, b"21.5").unwrap().signature
+            });
+            // Its payload is the digest that the raw signature covers.
+            let digest = Sign1::parse(&cose, meter).unwrap().payload().try_into().unwrap();
+            public_key.verify_digest(&digest, &raw, meter).unwrap();
+            public_key.verify_device(&digest, &cose, meter).unwrap();
+        }
+    }
 }

@@ -1,9 +1,12 @@
 //! `pervade device`: a thing on this machine, with its key, as its maker would program it.
+mod abi;
+mod contract;
 mod file;
 mod publish;
 mod register;
 mod show;
 mod simulate;
+mod watch;
 
 use crate::{
     NodeError,
@@ -12,7 +15,7 @@ use crate::{
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
 use file::DeviceFile;
-use pervade_client::{Account, Chain, HttpNode, Secp256k1Key};
+use pervade_client::{Account, HttpNode, Secp256k1Key, blocking::Chain};
 use std::path::PathBuf;
 
 /// What to do with a device.
@@ -24,6 +27,12 @@ pub enum DeviceCommand {
     Register(register::RegisterArgs),
     /// Signs a payload, keeps it, and brings it and all that waited to the chain
     Publish(publish::PublishArgs),
+    /// Sends a transaction, and waits for its proved receipt
+    Send(contract::SendArgs),
+    /// Calls a function without a transaction; the result is not proved
+    Call(contract::CallArgs),
+    /// Prints a contract's events as they come, each proved by its receipt
+    Watch(watch::WatchArgs),
     /// Plays a fleet of trucks that report place and cargo to an MQTT broker, with links that are lost at times
     Simulate(Box<simulate::SimulateArgs>),
     /// Asks a node that is not trusted, and shows what is proved
@@ -55,10 +64,10 @@ pub struct PayerArgs {
 
 impl DeviceArgs {
     /// The device, and the chain from the block that it trusts to the head that the node shows.
-    async fn open(&self) -> Result<(DeviceFile, Chain<HttpNode>), NodeError> {
+    fn open(&self) -> Result<(DeviceFile, Chain), NodeError> {
         let device = DeviceFile::read(&self.device)?;
-        let mut chain = Chain::begin(HttpNode::new(&self.rpc)?, device.chain(), device.trusted).await?;
-        chain.follow().await?;
+        let mut chain = Chain::begin(HttpNode::new(&self.rpc)?, device.chain(), device.trusted)?;
+        chain.follow()?;
         Ok((device, chain))
     }
 }
@@ -78,9 +87,12 @@ impl PayerArgs {
 pub fn run(command: DeviceCommand) -> Result<(), NodeError> {
     match command {
         DeviceCommand::New(args) => file::new(&args),
-        DeviceCommand::Register(args) => super::block_on(register::run(&args))?,
-        DeviceCommand::Publish(args) => super::block_on(publish::run(&args))?,
+        DeviceCommand::Register(args) => register::run(&args),
+        DeviceCommand::Publish(args) => publish::run(&args),
+        DeviceCommand::Send(args) => contract::send(&args),
+        DeviceCommand::Call(args) => contract::call(&args),
+        DeviceCommand::Watch(args) => watch::run(&args),
         DeviceCommand::Simulate(args) => super::block_on(simulate::run(&args))?,
-        DeviceCommand::Verify(command) => super::block_on(show::run(&command))?,
+        DeviceCommand::Verify(command) => show::run(&command),
     }
 }

@@ -3,7 +3,11 @@ use super::{DeviceArgs, PayerArgs};
 use crate::NodeError;
 use alloy_primitives::B256;
 use clap::Args;
-use pervade_client::outbox::{Delivery, Outbox, Outcome, Progress};
+use pervade_client::{
+    SignatureFormat,
+    blocking::open_outbox,
+    outbox::{Delivery, Outcome, Progress},
+};
 use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -30,6 +34,9 @@ pub struct PublishArgs {
     /// How often the device has been registered
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub generation: u64,
+    /// Signs with COSE_Sign1 (RFC 9052) instead of a raw signature
+    #[arg(long)]
+    pub cose: bool,
     /// Who pays.
     #[command(flatten)]
     pub payer: PayerArgs,
@@ -51,7 +58,7 @@ fn tell(delivery: &Delivery) -> bool {
     delivery.outcome == Outcome::Succeeded
 }
 
-pub(super) async fn run(args: &PublishArgs) -> Result<(), NodeError> {
+pub(super) fn run(args: &PublishArgs) -> Result<(), NodeError> {
     let file = super::DeviceFile::read(&args.device.device)?;
     let path = outbox_file(&args.device.device);
     if let Some(payload) = &args.payload {
@@ -59,18 +66,19 @@ pub(super) async fn run(args: &PublishArgs) -> Result<(), NodeError> {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis());
         let now_ms = u64::try_from(now_ms).unwrap_or(u64::MAX);
         let place = (args.generation, now_ms);
-        let message = file.device()?.message(place, now_ms, args.mapping, payload.as_bytes())?;
-        Outbox::open_within(&path, FILE_TIME_MAX).await?.put_message(&message)?;
+        let format = if args.cose { SignatureFormat::Cose } else { SignatureFormat::Raw };
+        let message = file.device()?.with_format(format).message(place, now_ms, args.mapping, payload.as_bytes())?;
+        open_outbox(&path, FILE_TIME_MAX)?.put_message(&message)?;
         println!("kept      message {now_ms}");
     }
     let payer = args.payer.open(file.chain().chain_id)?;
-    let (_, mut chain) = args.device.open().await?;
+    let (_, mut chain) = args.device.open()?;
     let failed = |reason: String| Err(NodeError::Remote { url: args.device.rpc.clone(), reason });
     let (begun, mut lost) = (Instant::now(), 0_usize);
     loop {
         // Open for one step at a time, so that other calls can keep what they have.
-        let mut outbox = Outbox::open_within(&path, FILE_TIME_MAX).await?;
-        let progress = outbox.deliver(&mut chain, &payer).await?;
+        let mut outbox = open_outbox(&path, FILE_TIME_MAX)?;
+        let progress = chain.deliver(&mut outbox, &payer)?;
         let waiting = outbox.len()?;
         drop(outbox);
         match progress {
@@ -88,7 +96,7 @@ pub(super) async fn run(args: &PublishArgs) -> Result<(), NodeError> {
             Progress::Waiting if begun.elapsed() > DELIVERY_TIME_MAX => {
                 return failed(format!("{waiting} messages wait in the outbox; run this again later"));
             }
-            Progress::Waiting => tokio::time::sleep(POLL).await,
+            Progress::Waiting => std::thread::sleep(POLL),
         }
     }
 }

@@ -45,28 +45,28 @@ pub enum VerifyCommand {
     },
 }
 
-pub(super) async fn run(command: &VerifyCommand) -> Result<(), NodeError> {
+pub(super) fn run(command: &VerifyCommand) -> Result<(), NodeError> {
     let (VerifyCommand::Head { device }
     | VerifyCommand::Account { device, .. }
     | VerifyCommand::Row { device, .. }
     | VerifyCommand::Receipt { device, .. }) = command;
-    let (_, mut chain) = device.open().await?;
+    let (_, mut chain) = device.open()?;
     match command {
         VerifyCommand::Head { .. } => {}
         VerifyCommand::Account { address, slot, .. } => {
             let slots: Vec<B256> = slot.iter().map(|slot| B256::from(*slot)).collect();
-            let account = chain.account(*address, &slots).await?;
+            let account = chain.account(*address, &slots)?;
             println!("nonce      {}", account.nonce);
             println!("balance    {} wei", account.balance);
             for value in account.slots {
                 println!("slot       {}", B256::from(value));
             }
         }
-        VerifyCommand::Row { database, table, key, .. } => match chain.row(*database, *table, *key).await? {
+        VerifyCommand::Row { database, table, key, .. } => match chain.row(*database, *table, *key)? {
             Some(value) => println!("value      {value}"),
             None => println!("value      none: there is no such row"),
         },
-        VerifyCommand::Receipt { transaction, .. } => match chain.receipt(*transaction).await? {
+        VerifyCommand::Receipt { transaction, .. } => match chain.receipt(*transaction)? {
             None => return Err(NodeError::Chain { reason: format!("the node knows no transaction {transaction}") }),
             Some(receipt) => {
                 println!("succeeded  {}", receipt.succeeded);

@@ -1,7 +1,6 @@
 //! [`Link`]: between some trucks and the broker. What is said while it is lost waits, and is sent later.
 use super::{fleet::Member, now_ms, truck::Said};
 use crate::{NodeError, shutdown::Shutdown};
-use reqwest::Url;
 use rumqttc::{AsyncClient, ConnectionError, Event, EventLoop, MqttOptions, Packet, QoS};
 use std::{
     collections::VecDeque,
@@ -11,6 +10,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use url::Url;
 
 /// Messages that are sent and not acknowledged.
 const IN_FLIGHT: u16 = 100;
