@@ -60,7 +60,7 @@ await step('signs as all clients do', async () => {
   const lines = readFileSync(new URL('../../clients/messages.jsonl', import.meta.url), 'utf8').trim().split('\n');
   assert.deepEqual(lines.map((line) => JSON.parse(line).keyType), keyTypes);
   for (const line of lines) {
-    const { publicKey, generation, message, ...file } = JSON.parse(line);
+    const { publicKey, generation, message, cose, ...file } = JSON.parse(line);
     const device = Device.fromJson(JSON.stringify(file), generation);
     assert.equal(device.key.publicKey, publicKey);
     const expected = messageFromJson(JSON.stringify(message));
@@ -69,6 +69,8 @@ await step('signs as all clients do', async () => {
     // Some append to r and s which of two keys it is.
     assert.deepEqual(signed, { ...expected, signature: expected.signature.slice(0, 130) });
     assert.deepEqual(messageFromJson(messageToJson(signed)), signed);
+    const withCose = await Device.fromJson(line, generation, { cose: true }).sign(hexToBytes(payload), { mapping, sequence, observedAtMs });
+    assert.deepEqual(withCose, messageFromJson(JSON.stringify(cose)));
     const large = await device.sign('21.5', { sequence: 2n ** 64n - 1n });
     assert.deepEqual(messageFromJson(messageToJson(large)), large);
   }

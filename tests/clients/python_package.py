@@ -87,6 +87,20 @@ def signs_as_all_clients_do():
 
 
 @step
+def signs_with_cose_sign1():
+    for line in map(json.loads, (MODELS.parent.parent / "clients" / "messages.jsonl").read_text().splitlines()):
+        key, expected = KEYS[line["keyType"]](bytes.fromhex(line["key"][2:])), Message.parse(json.dumps(line["cose"]))
+        signed = Device(line["id"], key, line["chainId"], cose=True).sign(
+            expected.payload, observed_at_ms=expected.observed_at_ms, sequence=expected.sequence)
+        # P-256 signatures are random here; the chain checks them below.
+        end = -64 if line["keyType"] == "p256" else None
+        assert signed.signature[:end] == expected.signature[:end], line["keyType"]
+        sensor = Device(f"urn:example:python:cose:{time.time_ns()}", key, chain_id, cose=True)
+        w3.pervade.register(sensor, DESCRIPTION)
+        w3.pervade.publish(sensor.sign("21.5"))
+
+
+@step
 def reads_the_file_of_pervade_device_new():
     file = folder / "device.json"
     file.write_text(json.dumps({

@@ -22,6 +22,8 @@ install_javascript() {
   # As its users install it, whenever its files have changed.
   local package=../../clients/javascript
   if ! diff --recursive --brief "$package/dist" node_modules/pervade-client/dist > /dev/null 2>&1; then
+    # npm keeps a copy of the same version.
+    rm -rf node_modules/pervade-client
     npm install --silent --no-save --ignore-scripts --install-links "$package"
   fi
 }
@@ -64,6 +66,8 @@ client safe node safe.mjs "$http" "$ws"
 client web3.py "$venv/bin/python" web3py.py "$http" "$ws"
 client pervade-client.js node javascript_package.mjs "$http" "$ws"
 client pervade-client.py "$venv/bin/python" python_package.py "$http"
+# On a network of its own: a development node has no certificates.
+[ "$1" = --url ] || client light ./light.sh "$1" "$venv/bin/python"
 client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
 client forge ./forge.sh "$http"

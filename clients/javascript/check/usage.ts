@@ -1,8 +1,9 @@
 // Not run: the package's types as a program meets them.
-import { createPublicClient, createWalletClient, http } from 'viem';
+import { createPublicClient, createWalletClient, decodeEventLog, http } from 'viem';
 import { privateKeyToAccount } from 'viem/accounts';
 import { mainnet } from 'viem/chains';
-import { Device, p256Key, pervadeActions, type Key, type Observation } from '../dist/index.js';
+import { Device, p256Key, pervadeActions, thingsAbi, type Key, type Observation } from '../dist/index.js';
+import { LightClient } from '../dist/light.js';
 import { Outbox, type Delivery } from '../dist/outbox.js';
 
 const account = privateKeyToAccount(`0x${'01'.repeat(32)}`);
@@ -18,5 +19,7 @@ for await (const delivery of (await Outbox.open('outbox')).deliver({ client: rea
   const { outcome }: Delivery = delivery;
   console.log(exact, outcome);
 }
+const light = await LightClient.begin(reader, { chainId: 1, genesisHash: '0x00' });
+for (const log of (await light.getLogs({ address: account.address, fromBlock: 1n })).logs) decodeEventLog({ abi: thingsAbi, ...log });
 // @ts-expect-error: there is no such operation
 await client.grantThing({ thing: device, contract: account.address, may: ['destroy'] });

@@ -27,14 +27,19 @@ export declare class Device {
     readonly chainId: number;
     /** 1, until the thing is retired and registered again. */
     readonly generation: number;
-    constructor({ id, key, chainId, generation }: {
+    /** Whether its signatures are COSE_Sign1. */
+    readonly cose: boolean;
+    constructor({ id, key, chainId, generation, cose }: {
         id: string;
         key: Key;
         chainId: number;
         generation?: number;
+        cose?: boolean;
     });
     /** The device of a file that `pervade device new` wrote. */
-    static fromJson(text: string, generation?: number): Device;
+    static fromJson(text: string, generation?: number, { cose }?: {
+        cose?: boolean | undefined;
+    }): Device;
     /** Its name on the chain. */
     get thing(): Hex;
     /** The signature with which the device agrees to its owner; `registerThing` asks for it. */

@@ -1,4 +1,4 @@
-import { encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sliceHex, stringToHex, toHex, zeroHash, } from 'viem';
+import { concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash, } from 'viem';
 import { keyOf } from './keys.js';
 /** Thing Communication, whose domain is signed for. */
 export const THINGS_ADDRESS = '0x0000000000000000000000000000000000007101';
@@ -36,6 +36,15 @@ export function messageFromJson(text) {
     const number = (name) => BigInt(new RegExp(`"${name}"\\s*:\\s*"?(\\d+)`).exec(text)?.[1] ?? '0');
     return { thing, sequence: number('sequence'), observedAtMs: number('observedAtMs'), mappingId, payload, signature };
 }
+/** COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053). */
+const protectedHeaders = { secp256k1: '0x44a101382e', p256: '0x43a10126', ed25519: '0x43a10127' };
+/** COSE_Sign1 (RFC 9052) of 32 bytes. Every field has a fixed length, so the CBOR around them is constant. */
+async function coseSign1(key, payload) {
+    const header = protectedHeaders[key.type];
+    const signed = concatHex(['0x846a', stringToHex('Signature1'), header, '0x405820', payload]);
+    const signature = await key.sign(key.type === 'ed25519' ? signed : sha256(signed));
+    return concatHex(['0xd284', header, '0xa05820', payload, '0x5840', signature]);
+}
 /** A thing with its key, on a chain. Speaks to nobody. */
 export class Device {
     id;
@@ -43,14 +52,16 @@ export class Device {
     chainId;
     /** 1, until the thing is retired and registered again. */
     generation;
+    /** Whether its signatures are COSE_Sign1. */
+    cose;
     #lastSequence = 0n;
-    constructor({ id, key, chainId, generation = 1 }) {
-        [this.id, this.key, this.chainId, this.generation] = [id, key, chainId, generation];
+    constructor({ id, key, chainId, generation = 1, cose = false }) {
+        [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
     }
     /** The device of a file that `pervade device new` wrote. */
-    static fromJson(text, generation = 1) {
+    static fromJson(text, generation = 1, { cose = false } = {}) {
         const { id, keyType, key, chainId } = JSON.parse(text);
-        return new Device({ id, key: keyOf(keyType, key), chainId, generation });
+        return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
     }
     /** Its name on the chain. */
     get thing() {
@@ -81,7 +92,10 @@ export class Device {
     }
     async #sign(primaryType, message) {
         const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS };
-        const signature = await this.key.sign(hashTypedData({ domain, types, primaryType, message }));
+        const digest = hashTypedData({ domain, types, primaryType, message });
+        if (this.cose)
+            return coseSign1(this.key, digest);
+        const signature = await this.key.sign(digest);
         if (this.key.type !== 'secp256k1')
             return signature;
         // The chain takes the lower s; secure elements give either.

@@ -5,7 +5,7 @@
  *                           '──► Outbox ('pervade-client/outbox'): kept on disk until it is on the chain
  *
  * `createPublicClient({ transport }).extend(pervadeActions)` gives a viem client with all of it. What it answers is the node's word:
- * ask one of your own.
+ * ask one of your own, or use `LightClient` ('pervade-client/light'), which checks certificates and proofs.
  */
 export { pervadeActions } from './actions.js';
 export { Device, messageFromJson, messageToJson, thingName, THINGS_ADDRESS } from './device.js';

@@ -1,5 +1,6 @@
 import {
-  encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sliceHex, stringToHex, toHex, zeroHash, type Address, type Hex,
+  concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash,
+  type Address, type Hex,
 } from 'viem';
 import { keyOf, type Key, type KeyType } from './keys.js';
 
@@ -48,6 +49,17 @@ export function messageFromJson(text: string): Message {
   return { thing, sequence: number('sequence'), observedAtMs: number('observedAtMs'), mappingId, payload, signature };
 }
 
+/** COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053). */
+const protectedHeaders = { secp256k1: '0x44a101382e', p256: '0x43a10126', ed25519: '0x43a10127' } as const;
+
+/** COSE_Sign1 (RFC 9052) of 32 bytes. Every field has a fixed length, so the CBOR around them is constant. */
+async function coseSign1(key: Key, payload: Hex): Promise<Hex> {
+  const header = protectedHeaders[key.type];
+  const signed = concatHex(['0x846a', stringToHex('Signature1'), header, '0x405820', payload]);
+  const signature = await key.sign(key.type === 'ed25519' ? signed : sha256(signed));
+  return concatHex(['0xd284', header, '0xa05820', payload, '0x5840', signature]);
+}
+
 /** A thing with its key, on a chain. Speaks to nobody. */
 export class Device {
   readonly id: string;
@@ -55,16 +67,18 @@ export class Device {
   readonly chainId: number;
   /** 1, until the thing is retired and registered again. */
   readonly generation: number;
+  /** Whether its signatures are COSE_Sign1. */
+  readonly cose: boolean;
   #lastSequence = 0n;
 
-  constructor({ id, key, chainId, generation = 1 }: { id: string; key: Key; chainId: number; generation?: number }) {
-    [this.id, this.key, this.chainId, this.generation] = [id, key, chainId, generation];
+  constructor({ id, key, chainId, generation = 1, cose = false }: { id: string; key: Key; chainId: number; generation?: number; cose?: boolean }) {
+    [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
   }
 
   /** The device of a file that `pervade device new` wrote. */
-  static fromJson(text: string, generation = 1): Device {
+  static fromJson(text: string, generation = 1, { cose = false } = {}): Device {
     const { id, keyType, key, chainId } = JSON.parse(text) as { id: string; keyType: KeyType; key: Hex; chainId: number };
-    return new Device({ id, key: keyOf(keyType, key), chainId, generation });
+    return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
   }
 
   /** Its name on the chain. */
@@ -103,7 +117,9 @@ export class Device {
 
   async #sign(primaryType: keyof typeof types, message: Record<string, unknown>): Promise<Hex> {
     const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS } as const;
-    const signature = await this.key.sign(hashTypedData({ domain, types, primaryType, message } as Parameters<typeof hashTypedData>[0]));
+    const digest = hashTypedData({ domain, types, primaryType, message } as Parameters<typeof hashTypedData>[0]);
+    if (this.cose) return coseSign1(this.key, digest);
+    const signature = await this.key.sign(digest);
     if (this.key.type !== 'secp256k1') return signature;
     // The chain takes the lower s; secure elements give either.
     const s = hexToBigInt(sliceHex(signature, 32));

@@ -12,7 +12,10 @@ export type Key = {
   type: KeyType;
   /** 33 bytes of a compressed point, or 32 of Ed25519. */
   publicKey: Hex;
-  /** 64 bytes over 32. ECDSA: r and s, over the digest itself, with either value of s. Ed25519: the digest is the message. */
+  /**
+   * 64 bytes over 32. ECDSA: r and s, over the digest itself, with either value of s. Ed25519: the digest is the message;
+   * for COSE_Sign1 it gets the whole Sig_structure instead.
+   */
   sign(digest: Hex): Hex | Promise<Hex>;
 };
 

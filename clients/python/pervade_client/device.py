@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from dataclasses import dataclass
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,8 @@ _TYPES = {
     "Answer": "Answer(uint256 requestId,uint32 attempt,uint16 code,bytes32 resultHash,uint64 observedAtMs)",
 }
 _DOMAIN = "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)"
+# COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053).
+_PROTECTED = {KeyType.SECP256K1: "44a101382e", KeyType.P256: "43a10126", KeyType.ED25519: "43a10127"}
 
 
 def digest(struct: str, chain_id: int, *fields: int | bytes) -> bytes:
@@ -32,6 +35,14 @@ def digest(struct: str, chain_id: int, *fields: int | bytes) -> bytes:
 
     domain = [keccak(text=_DOMAIN), keccak(text="Pervade"), keccak(text="1"), chain_id, int(THINGS_ADDRESS, 16)]
     return keccak(b"\x19\x01" + keccak(words(domain)) + keccak(words([keccak(text=_TYPES[struct]), *fields])))
+
+
+def cose_sign1(key: Key, payload: bytes) -> bytes:
+    """COSE_Sign1 (RFC 9052) of 32 bytes. Every field has a fixed length, so the CBOR around them is constant."""
+    protected = bytes.fromhex(_PROTECTED[key.key_type])
+    signed = b"\x84\x6aSignature1" + protected + b"\x40\x58\x20" + payload
+    signature = key.sign(signed if key.key_type == KeyType.ED25519 else sha256(signed).digest())
+    return b"\xd2\x84" + protected + b"\xa0\x58\x20" + payload + b"\x58\x40" + signature
 
 
 def thing_name(thing: Device | str | bytes, owner: str | None = None) -> bytes:
@@ -81,18 +92,19 @@ class Message:
 
 
 class Device:
-    """A thing with its key, on a chain. `generation` is 1 until the thing is retired and registered again."""
+    """A thing with its key, on a chain. `generation` is 1 until the thing is retired and registered again. With `cose` its
+    signatures are COSE_Sign1."""
 
-    def __init__(self, id: str, key: Key, chain_id: int, generation: int = 1) -> None:
-        self.id, self.key, self.chain_id, self.generation = id, key, chain_id, generation
+    def __init__(self, id: str, key: Key, chain_id: int, generation: int = 1, *, cose: bool = False) -> None:
+        self.id, self.key, self.chain_id, self.generation, self.cose = id, key, chain_id, generation, cose
         self._last_sequence = 0
 
     @classmethod
-    def read(cls, file: str | Path, generation: int = 1) -> Device:
+    def read(cls, file: str | Path, generation: int = 1, *, cose: bool = False) -> Device:
         """The device of a file that `pervade device new` wrote."""
         found = json.loads(Path(file).read_text())
         key = KEYS[found["keyType"]](bytes.fromhex(found["key"][2:]))
-        return cls(found["id"], key, found["chainId"], generation)
+        return cls(found["id"], key, found["chainId"], generation, cose=cose)
 
     @property
     def thing(self) -> bytes:
@@ -133,7 +145,10 @@ class Device:
         return json.dumps({**said, "observedAtMs": observed_at_ms, "signature": "0x" + signature.hex()}, separators=(",", ":"))
 
     def _sign(self, struct: str, *fields: int | bytes) -> bytes:
-        signature = self.key.sign(digest(struct, self.chain_id, *fields))
+        hashed = digest(struct, self.chain_id, *fields)
+        if self.cose:
+            return cose_sign1(self.key, hashed)
+        signature = self.key.sign(hashed)
         if self.key.key_type is not KeyType.SECP256K1:
             return signature
         # The chain takes the lower s; secure elements give either.

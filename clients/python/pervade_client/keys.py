@@ -32,7 +32,8 @@ class Key(Protocol):
     public_key: bytes
 
     def sign(self, digest: bytes) -> bytes:
-        """64 bytes over 32. ECDSA: r and s, over the digest itself, with either value of s. Ed25519: the digest is the message."""
+        """64 bytes over 32. ECDSA: r and s, over the digest itself, with either value of s. Ed25519: the digest is the message;
+        for COSE_Sign1 it gets the whole Sig_structure instead."""
         ...
 
 
