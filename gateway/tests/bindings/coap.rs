@@ -373,7 +373,7 @@ async fn what_cannot_be_followed_is_told_at_once() {
     };
     assert_eq!(code(of(Operation::ReadProperty, "p").await), FailureCode::Malformed);
     assert_eq!(code(of(Operation::SubscribeEvent, "p").await), FailureCode::Malformed);
-    let http = thing("http://device.example/", "");
+    let http = thing("http://device.example/", r#", "subprotocol": "websub""#);
     let result = gateway.subscribe(&http, Operation::SubscribeEvent, "e", "gateway").await;
     assert_eq!(code(result), FailureCode::UnsupportedForm);
     let elsewhere = thing("coap://else.example/", "");

@@ -1,5 +1,5 @@
 //! HTTP against a server made here, which shows what arrived.
-use crate::world::{KEY, Names, QUICK, alias, allow, bindings, bindings_in, invoke, read, thing};
+use crate::world::{KEY, Names, QUICK, alias, allow, bindings, bindings_in, follow, invoke, message, read, thing};
 use pervade_gateway::{FailureCode, limits};
 use std::{
     fs,
@@ -67,6 +67,30 @@ async fn a_property_is_read_with_its_variables() {
     assert!(request.starts_with("get /shipmentcost?device=vertical%20pump http/1.1\r\n"), "{request}");
     assert!(request.contains(&format!("host: service.example:{port}\r\n")), "{request}");
     assert!(!request.contains("idempotency-key"), "{request}");
+}
+
+#[tokio::test]
+async fn a_form_names_headers_and_the_type_to_accept_but_no_credentials() {
+    let (port, mut requests) = server(ok("1")).await;
+    let gateway = bindings(&config(port), Names::none());
+    let with = |name: &str| {
+        let headers = format!(r#""htv:headers": [{{"htv:fieldName": "{name}", "htv:fieldValue": "2"}}]"#);
+        thing(&format!("http://service.example:{port}/"), &format!(r#", "contentType": "application/cbor", {headers}"#))
+    };
+    assert_eq!(read(&gateway, &with("Authorization")).await.unwrap_err().code, FailureCode::NotAllowed);
+    read(&gateway, &with("X-Api-Version")).await.unwrap();
+    let request = requests.recv().await.unwrap();
+    assert!(request.contains("x-api-version: 2\r\n") && request.contains("accept: application/cbor"), "{request}");
+}
+
+#[tokio::test]
+async fn each_answer_to_a_long_poll_is_a_message() {
+    let (port, _requests) = server(ok("open")).await;
+    let door = thing(&format!("http://service.example:{port}/"), r#", "subprotocol": "longpoll""#);
+    let mut messages = follow(&bindings(&config(port), Names::none()), &door).await;
+    for _ in 0..3 {
+        assert_eq!(message(&mut messages).await.body[..], *b"open");
+    }
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@ use crate::{
     servers::{Server, free_port, start, tls, trusting},
     world::{
         Link, Names, QUICK, alias, allow, bindings, bindings_in, follow, invoke, message, message_that_says, patiently,
-        read, thing,
+        read, thing, write,
     },
 };
 use futures_util::StreamExt;
@@ -36,6 +36,10 @@ struct Broker {
 
 impl Broker {
     fn start() -> Self {
+        Self::with("", "")
+    }
+
+    fn with(plugin: &str, settings: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (port, tls_port, names_port) = (free_port(), free_port(), free_port());
         let config = format!(
@@ -46,8 +50,8 @@ impl Broker {
             tls("server.pem").display(),
             tls("server.key").display()
         );
-        fs::write(folder.path().join("rabbitmq.conf"), config).unwrap();
-        fs::write(folder.path().join("enabled_plugins"), "[].").unwrap();
+        fs::write(folder.path().join("rabbitmq.conf"), config + settings).unwrap();
+        fs::write(folder.path().join("enabled_plugins"), format!("[{plugin}].")).unwrap();
         let mut broker = Self { folder, port, tls_port, names_port, server: None };
         broker.go();
         broker
@@ -341,4 +345,19 @@ async fn slow_rabbitmq_keeps_messages_until_somebody_vouches_for_them() {
     invoke(&device, &plant, r#"{"data": "b"}"#).await.unwrap();
     let mut seven = follow(&device, &plant).await;
     message_that_says(&mut seven, r#""b""#).await.receipt.accept();
+}
+
+#[tokio::test]
+async fn slow_mqtt_topics_with_dots_are_read_and_followed_though_they_come_back_with_slashes() {
+    let port = free_port();
+    let settings = format!("mqtt.listeners.tcp.1 = 127.0.0.1:{port}\n");
+    let _broker = Broker::with("rabbitmq_mqtt", &settings);
+    let gateway = gateway(port, &allow("mqtt", HOST, port), "s3cret");
+    let line = thing(&format!("mqtt://{HOST}:{port}/plant/10.1/temp"), r#", "security": "basic", "mqv:retain": true"#);
+    patiently(|| write(&gateway, &line, "1")).await.unwrap();
+    assert_eq!(patiently(|| read(&gateway, &line)).await.unwrap().body[..], *b"1");
+    let mut messages = follow(&gateway, &line).await;
+    message_that_says(&mut messages, "1").await.receipt.accept();
+    write(&gateway, &line, "2").await.unwrap();
+    message_that_says(&mut messages, "2").await;
 }
