@@ -50,6 +50,8 @@ pub const EXPRESSION_NODES_MAX: usize = 128;
 pub const POWER_MAX: u32 = 128;
 /// Fields of a schema of Protocol Buffers.
 pub const PROTOBUF_FIELDS_MAX: usize = 256;
+/// A name in such a schema: one byte of a payload can copy it.
+pub const PROTOBUF_NAME_BYTES_MAX: usize = 128;
 /// Raw values that mean that there is none.
 pub const ABSENT_VALUES_MAX: usize = 64;
 /// Points of a table.

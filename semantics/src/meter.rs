@@ -35,6 +35,10 @@ pub mod prices {
     pub const PARSE_CBOR_BYTE: u64 = 30;
     /// A byte of a binary or ABI payload: nothing is built.
     pub const SCAN_BYTE: u64 = 1;
+    /// A record, or a field of a schema, that a search passes.
+    pub const SCAN_ENTRY: u64 = 4;
+    /// A message of Protocol Buffers: two bytes make an object.
+    pub const MESSAGE: u64 = 300;
     /// A step: a field, an expression's node, a condition, an element.
     pub const STEP: u64 = 60;
     /// A number of any size: arithmetic, conversion, rounding.

@@ -1,8 +1,10 @@
 //! Random mappings over random payloads give the same in every process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use alloy_primitives::{B256, Keccak256};
-use pervade_semantics::{Counter, Format, Mapping, Model};
-use std::{env, process::Command};
+use alloy_primitives::{B256, Keccak256, U256, keccak256};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use pervade_semantics::{Counter, Format, Mapping, Model, cbor, json};
+use serde_json::{Value, json};
+use std::{collections::BTreeMap, env, process::Command};
 
 /// xorshift64*
 struct Random(u64);
@@ -86,6 +88,101 @@ impl Random {
         records
     }
 
+    fn senml(&mut self) -> String {
+        let record = |random: &mut Self| {
+            let (name, unit) = (random.pick(&["a", "b", "/3303/0/5700"]), random.pick(&["Cel", "K", "%RH"]));
+            format!(r#"{{"n":"{name}","u":"{unit}","t":-{},"v":{}e-2}}"#, random.next(99), random.next(1 << 16))
+        };
+        format!("[{},{}]", record(self), record(self))
+    }
+
+    /// A record with name, unit, and a float.
+    fn senml_cbor(&mut self) -> Vec<u8> {
+        [b"\xa3\x00\x61", self.pick(&["a", "b"]).as_bytes(), b"\x01\x61K\x02\xf9", &self.bytes(2)].concat()
+    }
+
+    fn epcis(&mut self) -> Value {
+        let item = self.pick(&["urn:epc:id:sgtin:9506000.013435.", "https://a.example/01/09506000134352/21/"]);
+        let report = json!({"type": "Temperature", "value": self.next(99), "uom": self.pick(&["CEL", "FAH", "KGM"])});
+        json!({"type": "ObjectEvent", "action": "OBSERVE", "eventTime": self.date() + "Z", "eventTimeZoneOffset": "+01:00",
+            "epcList": [format!("{item}{}", self.next(999))], "sensorElementList": [{"sensorReport": [report]}]})
+    }
+
+    /// A message of [`SCHEMA`].
+    fn protobuf(&mut self, depth: usize) -> Vec<u8> {
+        let inner = if depth < self.next(4) { self.protobuf(depth + 1) } else { Vec::new() };
+        [vec![0x08, self.next(128) as u8, 0x15], self.bytes(4), vec![0x1a, inner.len() as u8], inner].concat()
+    }
+
+    /// A metric of Sparkplug: an integer of some type, or a float.
+    fn metric(&mut self) -> Vec<u8> {
+        let value = match self.next(2) {
+            0 => vec![1 + self.next(7) as u8, 0x50, 0x80 | self.next(128) as u8, self.next(128) as u8],
+            _ => [vec![9, 0x65], self.bytes(4)].concat(),
+        };
+        [vec![0x12, 4 + value.len() as u8, 0x0a, 1, b'a' + self.next(2) as u8, 0x20], value].concat()
+    }
+
+    fn date(&mut self) -> String {
+        let (year, month, day) = (1969 + self.next(99), 1 + self.next(12), 1 + self.next(31));
+        format!("{year}-{month:02}-{day:02}T{:02}:{:02}:00", self.next(24), self.next(60))
+    }
+
+    fn time(&mut self) -> Value {
+        let zone = self.pick(&["UTC", "+05:30", "CET-1CEST,M3.5.0,M10.5.0/3", "AEST-10AEDT,M10.1.0,M4.1.0/3"]);
+        match self.next(5) {
+            0 => json!({"constant": self.date(), "format": self.pick(&["iso8601", "%FT%T"]), "zone": zone}),
+            1 => json!({"constant": self.date().replace(['-', ':'], ""), "format": "iso8601", "zone": zone}),
+            2 => json!({"constant": self.next(1 << 31), "format": self.pick(&["unix-s", "unix-ms"]), "zone": zone}),
+            3 => json!({"constant": self.next(1 << 31), "format": self.pick(&["s-ago", "ms-ago"])}),
+            _ => json!("now"),
+        }
+    }
+
+    /// An item of a layout that reads the field `a`.
+    fn item(&mut self, depth: usize) -> Value {
+        match self.next(if depth > 2 { 1 } else { 7 }) {
+            1 => {
+                json!({"repeat": self.pick(&["rest", "a % 3"]), "shared": self.next(2) == 0, "layout": [self.item(depth + 1)]})
+            }
+            2 => json!({"when": "bit(a, 0)", "then": [self.item(depth + 1)], "else": [self.item(depth + 1)]}),
+            3 => json!({"switch": "a", "cases": {"0..199": [self.item(depth + 1)]}, "otherwise": "stop"}),
+            4 => json!({"window": "a % 8", "layout": [self.item(depth + 1)]}),
+            5 => json!({"name": "a", "compute": "a * 10^(a % 5 - 2)"}),
+            _ => json!({"name": "a", "bits": 16 << self.next(2), "optional": self.next(4) > 0,
+                "type": self.pick(&["uint", "int", "bcd", "float"]), "endian": self.pick(&["big", "little", "CDAB", "BADC"])}),
+        }
+    }
+
+    fn document(&mut self, format: Format) -> Value {
+        let rules = (0..1 + self.next(4)).map(|_| serde_json::from_str::<Value>(&self.rule(format)).unwrap());
+        let mut document = json!({"format": format.name(), "observations": rules.collect::<Value>()});
+        match format {
+            Format::Binary => document["layout"] = json!([{"name": "a", "bits": 8}, self.item(0)]),
+            Format::Protobuf => document["schema"] = SCHEMA.into(),
+            Format::AbiCall => document["call"] = "f(int32 a, bool b)".into(),
+            Format::AbiEvent => document["event"] = "event E(int32 indexed a, bool b)".into(),
+            _ => {}
+        }
+        if self.next(3) == 0 {
+            document["time"] = self.time();
+        }
+        document
+    }
+
+    /// Puts a mapping and its payload into a server's message.
+    fn envelope(&mut self, mapping: &Value, payload: &[u8]) -> (Value, Vec<u8>) {
+        let (encoding, data) = match self.next(3) {
+            0 => ("hex", json!(hex::encode(payload))),
+            1 => ("base64", json!(BASE64_STANDARD.encode(payload))),
+            _ => ("bytes", json!(payload)),
+        };
+        let document = json!({"format": "Json", "subject": {"eui": "$.eui"},
+            "time": {"path": "$.at", "format": "iso8601", "zone": "CET-1CEST,M3.5.0,M10.5.0/3"},
+            "content": {"value": "$.data", "encoding": encoding, "mapping": mapping}});
+        (document, json!({"eui": hex::encode(self.bytes(8)), "at": self.date(), "data": data}).to_string().into_bytes())
+    }
+
     fn bytes(&mut self, count: usize) -> Vec<u8> {
         (0..count).map(|_| self.next(256) as u8).collect()
     }
@@ -97,7 +194,18 @@ impl Random {
             Format::MessagePack => self.message_pack(0),
             Format::Text => self.lines().into_bytes(),
             Format::MBus => self.telegram(),
-            _ => {
+            Format::Cbor => cbor::write(&json::parse(self.json(0).as_bytes(), 16).unwrap()),
+            Format::SenmlJson => self.senml().into_bytes(),
+            Format::SenmlCbor => [vec![0x82], self.senml_cbor(), self.senml_cbor()].concat(),
+            Format::Epcis => self.epcis().to_string().into_bytes(),
+            Format::Protobuf => self.protobuf(0),
+            Format::Sparkplug => [self.metric(), self.metric()].concat(),
+            Format::AbiCall => [&keccak256("f(int32,bool)")[..4], &words(&[self.next(999), self.next(2)])].concat(),
+            Format::AbiEvent => {
+                let topic = keccak256("E(int32,bool)").to_vec();
+                [words(&[64, 160, 2]), topic, words(&[self.next(999), 32, self.next(2)])].concat()
+            }
+            Format::Binary => {
                 let count = self.next(16);
                 self.bytes(count)
             }
@@ -113,7 +221,15 @@ impl Random {
     fn rule(&mut self, format: Format) -> String {
         let property = self.pick(&["urn:t", "urn:s", "urn:b", "urn:d"]);
         let value = match format {
-            Format::Json | Format::Xml | Format::MessagePack => format!("\"{}\"", self.path()),
+            Format::Json | Format::Cbor | Format::Xml | Format::MessagePack | Format::Protobuf => {
+                format!("\"{}\"", self.path())
+            }
+            Format::SenmlJson | Format::SenmlCbor | Format::Sparkplug => {
+                format!("{:?}", self.pick(&["a", "*b", "/3303/*/5700"]))
+            }
+            Format::Epcis => format!("{:?}", self.pick(&["$.action", "$.sensors[0].value", "$.sensors[0].unit"])),
+            Format::AbiCall | Format::AbiEvent => format!("{:?}", self.pick(&["a", "b"])),
+            Format::Binary if self.next(2) == 0 => "\"a\"".to_owned(),
             Format::Text => {
                 let each = ["\"a={};{*}\"", "\"{*}b={:number}{*}\"", "\"a={:3}{*}\"", "\"{*}b={}\""];
                 self.pick(&each).to_owned()
@@ -121,7 +237,7 @@ impl Random {
             Format::MBus => {
                 self.pick(&["\"volume*\"", "\"*temperature\"", "\"energy\"", "\"time\"", "\"@~\""]).to_owned()
             }
-            _ => format!(
+            Format::Binary => format!(
                 "{{\"offset\":{},\"bits\":{},\"type\":\"{}\",\"scale\":\"{}/{}\"}}",
                 self.next(6),
                 self.pick(&["8", "16", "32", "12", "64"]),
@@ -147,6 +263,7 @@ impl Random {
                 "ln(x)",
                 "log10(x)",
                 "degrees(x)",
+                "sin(x) + atan2(x, 3)",
                 "exp(x / 100)",
                 "sqrt(x) * 10^(x % 9)",
                 "2^(0 - x % 20)",
@@ -158,26 +275,38 @@ impl Random {
     }
 }
 
+const SCHEMA: &str = "message M { sint32 a = 1; float b = 2; M c = 3; }";
+
+fn words(numbers: &[usize]) -> Vec<u8> {
+    numbers.iter().flat_map(|number| U256::from(*number).to_be_bytes::<32>()).collect()
+}
+
 fn model() -> Model {
     let properties = r#"[{"iri":"urn:t","unit":"Cel","exponent":-3},{"iri":"urn:s","kind":"Text"},{"iri":"urn:b","kind":"Bool"},{"iri":"urn:d","kind":"Bytes"}]"#;
     Model::parse(format!(r#"{{"iri":"urn:m","properties":{properties}}}"#).as_bytes()).unwrap()
 }
 
-const FORMATS: [Format; 6] =
-    [Format::Json, Format::Binary, Format::Xml, Format::MessagePack, Format::Text, Format::MBus];
-
-/// Results, errors and work of so many cases, hashed.
-fn digest(seed: u64, cases: usize) -> (B256, usize) {
+/// Results, errors and work of so many cases, hashed; and how many said something, by what they have.
+fn digest(seed: u64, cases: usize) -> (B256, BTreeMap<&'static str, usize>) {
     let model = model();
     let mut random = Random(seed);
     let mut hash = Keccak256::new();
-    let mut read = 0;
+    let mut read = BTreeMap::new();
     for _ in 0..cases {
-        let format = FORMATS[random.next(FORMATS.len())];
-        let rules: Vec<_> = (0..1 + random.next(4)).map(|_| random.rule(format)).collect();
-        let program = format!("{{\"observations\":[{}]}}", rules.join(","));
-        let payload = random.payload(format);
-        let mapping = match Mapping::compile(&model, format, program.as_bytes()) {
+        let mut format = Format::ALL[random.next(Format::ALL.len())];
+        let (mut document, mut payload) = (random.document(format), random.payload(format));
+        let mut kinds = vec!["any", format.name()];
+        kinds.extend(document.get("time").map(|_| "time"));
+        if random.next(8) == 0 && !payload.is_empty() {
+            let place = random.next(payload.len());
+            payload[place] ^= 1 << random.next(8);
+        }
+        for kind in ["envelope", "nested envelope"].into_iter().take(random.next(8).saturating_sub(5)) {
+            (document, payload) = random.envelope(&document, &payload);
+            format = Format::Json;
+            kinds.push(kind);
+        }
+        let mapping = match Mapping::compile(&model, format, document.to_string().as_bytes()) {
             Ok(mapping) => mapping,
             Err(error) => {
                 hash.update(error.to_string());
@@ -186,7 +315,9 @@ fn digest(seed: u64, cases: usize) -> (B256, usize) {
         };
         let mut counter = Counter::default();
         let result = mapping.normalize(B256::ZERO, &payload, 1_700_000_000_000, &mut counter);
-        read += usize::from(result.as_ref().is_ok_and(|found| !found.is_empty()));
+        for kind in kinds {
+            *read.entry(kind).or_default() += usize::from(result.as_ref().is_ok_and(|found| !found.is_empty()));
+        }
         let written = result.as_ref().ok().map(|found| mapping.write(found, &mut counter));
         hash.update(format!("{result:?} {written:?} {}", counter.work));
     }
@@ -206,7 +337,10 @@ fn digest_of_a_seed() {
 fn two_processes(seed: u64, cases: usize) {
     println!("seed {seed}");
     let (ours, read) = digest(seed, cases);
-    assert!(read * 20 > cases, "only {read} of {cases} payloads say something");
+    assert!(read["any"] * 20 > cases, "too few of {cases} payloads say something: {read:?}");
+    for kind in Format::ALL.iter().map(|format| format.name()).chain(["time", "envelope", "nested envelope"]) {
+        assert!(read.get(kind).is_some_and(|read| read * 500 > cases), "{kind} says too little: {read:?}");
+    }
     let other = Command::new(env::current_exe().unwrap())
         .args(["--exact", "digest_of_a_seed", "--nocapture"])
         .envs([(SEED, seed.to_string()), (CASES, cases.to_string())])

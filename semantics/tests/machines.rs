@@ -340,3 +340,15 @@ fn schemas_are_taken_as_they_are() {
     assert_eq!(said(&program, payload), "t=21");
     assert_eq!(time(&program, payload), 1_797_535_680_000);
 }
+
+#[test]
+fn names_in_a_schema_are_taken_at_their_limit_and_refused_one_past_it() {
+    let limit = pervade_semantics::limits::PROTOBUF_NAME_BYTES_MAX;
+    for schema in ["message A { int32 NAME = 1; }", "message A { repeated E e = 1; } enum E { NAME = 0; }"] {
+        let program = format!(r#"{{"schema":"{schema}","observations":[{{"property":"urn:t","constant":1}}]}}"#);
+        let compiles = |bytes| {
+            Mapping::compile(&model(), Format::Protobuf, program.replace("NAME", &"n".repeat(bytes)).as_bytes()).is_ok()
+        };
+        assert_eq!([limit, limit + 1].map(compiles), [true, false], "{schema}");
+    }
+}

@@ -1,87 +1,154 @@
 //! The models and mappings that come with the project do what their examples say.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
-use pervade_semantics::{Counter, Format, Mapping, Model, json};
-use std::{fs, path::Path};
+use pervade_semantics::{Counter, Format, Mapping, Model, Said, json, subject};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// Time of observations whose payload has none.
 const NOW: u64 = 1_700_000_000_000;
 const NOW_TEXT: &str = "2023-11-14T22:13:20.000Z";
 
-fn value(path: &Path) -> json::Value {
-    let text = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    json::parse(&text, 64).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts/models")
+}
+
+fn file(name: &str) -> String {
+    fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+/// `folder/name` of the files that end so.
+fn names(suffix: &str) -> Vec<String> {
+    let entries = |folder| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = entries(root()).filter(|path| path.is_dir()).flat_map(entries);
+    files.filter_map(|path| Some(path.strip_prefix(root()).ok()?.to_str()?.strip_suffix(suffix)?.to_owned())).collect()
+}
+
+fn payload(example: &str) -> Vec<u8> {
+    fs::read(root().join(format!("{example}.payload.json")))
+        .unwrap_or_else(|_| hex::decode(file(&format!("{example}.payload.hex")).trim()).unwrap())
+}
+
+fn compile(model: &str, document: &str) -> Mapping {
+    let format = Format::of(serde_json::from_str::<Value>(document).unwrap()["format"].as_str().unwrap()).unwrap();
+    let model = Model::parse(model.as_bytes()).unwrap();
+    Mapping::compile(&model, format, document.as_bytes()).unwrap_or_else(|error| panic!("{document}: {error}"))
+}
+
+fn ready(name: &str) -> Mapping {
+    compile(&file(&format!("{}/model.json", name.split('/').next().unwrap())), &file(&format!("{name}.mapping.json")))
+}
+
+fn read(mapping: &Mapping, payload: &[u8]) -> Said {
+    mapping
+        .read(B256::ZERO, payload, NOW, &mut Counter::default())
+        .unwrap_or_else(|error| panic!("{}: {error}", hex::encode(payload)))
+}
+
+/// Property, value, unit and time.
+fn row(property: &str, of: &json::Value) -> [String; 4] {
+    let text = |member, default| of.get(member).and_then(json::Value::as_text).unwrap_or(default).to_owned();
+    [property.to_owned(), json::write(of.get("value").unwrap()), text("unit", ""), text("time", NOW_TEXT)]
+}
+
+fn rows(mapping: &Mapping, payload: &[u8]) -> Vec<[String; 4]> {
+    let said = read(mapping, payload);
+    assert_eq!(said.left_out, []);
+    let iri = |id| &mapping.model().properties().iter().find(|property| property.id == id).unwrap().iri;
+    let each = said.observations.iter().map(|seen| (iri(seen.property), seen));
+    each.map(|(iri, seen)| row(iri.rsplit('/').next().unwrap(), &seen.to_value(iri))).collect()
+}
+
+fn values(mapping: &Mapping, payload: &[u8]) -> String {
+    rows(mapping, payload).into_iter().map(|[_, value, ..]| value).collect::<Vec<_>>().join(" ")
+}
+
+/// `NAME.mapping.json` has the example `NAME`, and perhaps more: `NAME.VARIANT`.
+#[test]
+fn every_mapping_reads_its_examples() {
+    let (mappings, examples) = (names(".mapping.json"), names(".expected.json"));
+    for example in &examples {
+        let expected = json::parse(file(&format!("{example}.expected.json")).as_bytes(), 64).unwrap();
+        let expected = expected.as_array().unwrap().iter();
+        let expected: Vec<_> = expected.map(|one| row(one.get("property").unwrap().as_text().unwrap(), one)).collect();
+        assert_eq!(rows(&ready(example.split('.').next().unwrap()), &payload(example)), expected, "{example}");
+    }
+    for mapping in &mappings {
+        assert!(examples.contains(mapping), "{mapping} has no example");
+    }
+    for folder in names("model.json") {
+        assert!(mappings.iter().filter(|name| name.starts_with(&folder)).count() >= 2, "{folder}");
+    }
+    assert!(mappings.len() >= 30, "{} mappings", mappings.len());
 }
 
 #[test]
-fn every_mapping_reads_its_example() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts/models");
-    let mut mappings = 0;
-    let mut wrong = Vec::new();
-    for folder in fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()) {
-        let model = Model::parse(&fs::read(folder.join("model.json")).unwrap())
-            .unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
-        let mut devices = 0;
-        for entry in fs::read_dir(&folder).unwrap() {
-            let path = entry.unwrap().path();
-            let Some(name) =
-                path.file_name().unwrap().to_str().unwrap().strip_suffix(".mapping.json").map(str::to_owned)
-            else {
-                continue;
-            };
-            let format = value(&path).get("format").and_then(json::Value::as_text).and_then(Format::of).unwrap();
-            let mapping = Mapping::compile(&model, format, &fs::read(&path).unwrap())
-                .unwrap_or_else(|error| panic!("{name}: {error}"));
-            let payload = fs::read(folder.join(format!("{name}.payload.json"))).unwrap_or_else(|_| {
-                hex::decode(fs::read_to_string(folder.join(format!("{name}.payload.hex"))).unwrap().trim()).unwrap()
-            });
-            let found = mapping.normalize(B256::ZERO, &payload, NOW, &mut Counter::default());
-            let found = match found {
-                Ok(found) => found,
-                Err(error) => {
-                    wrong.push(format!("{name}: {error}"));
-                    continue;
-                }
-            };
-            let expected = value(&folder.join(format!("{name}.expected.json")));
-            let expected = expected.as_array().unwrap();
-            let shown: Vec<_> = found
-                .iter()
-                .map(|observation| {
-                    let iri =
-                        &model.properties().iter().find(|property| property.id == observation.property).unwrap().iri;
-                    let value = observation.to_value(iri);
-                    let text = |member: &str| value.get(member).unwrap().as_text().unwrap().to_owned();
-                    (
-                        iri.rsplit('/').next().unwrap().to_owned(),
-                        json::write(value.get("value").unwrap()),
-                        text("unit"),
-                        text("time"),
-                    )
-                })
-                .collect();
-            let expected: Vec<_> = expected
-                .iter()
-                .map(|value| {
-                    let text = |member: &str, default: &str| {
-                        value.get(member).and_then(json::Value::as_text).unwrap_or(default).to_owned()
-                    };
-                    (
-                        text("property", ""),
-                        json::write(value.get("value").unwrap()),
-                        text("unit", ""),
-                        text("time", NOW_TEXT),
-                    )
-                })
-                .collect();
-            if shown != expected {
-                wrong.push(format!("{name}:\n  {shown:?}\n  {expected:?}"));
+fn every_registered_lwm2m_object_from_3303_to_3347_is_read() {
+    let read = ["lwm2m/lwm2m-sensors", "lwm2m/lwm2m-controls"].map(|name| rows(&ready(name), &payload(name))).concat();
+    let is_read = |object: &u32| read.iter().any(|[property, ..]| property.contains(&format!(":{object}#")));
+    assert_eq!((3303..=3347).filter(|object| !is_read(object)).collect::<Vec<_>>(), [3307, 3309]);
+}
+
+const ANY: &str = r#"{"iri":"urn:m","properties":[{"iri":"urn:n","exponent":-9},{"iri":"urn:s","kind":"Text"},
+    {"iri":"urn:t","unit":"Cel","exponent":-2}]}"#;
+
+/// The values are those that the makers publish with their examples.
+#[test]
+fn ready_layouts_have_the_values_that_ready_models_leave_out() {
+    for (name, fields, expected) in [
+        ("climate/decentlab-dl-blg", "temperature ohm", "22.028848392 115020.682215527"),
+        ("climate/elsys", "x y z pressure", "1 39 5 100729.105"),
+        ("climate/milesight-uc300", "voltage average", "3.279296875 3.275390625"),
+        ("position/digital-matter-oyster", "volts", "5.55"),
+        ("position/dragino-lgt92", "volts roll pitch", "3.36 0.75 4"),
+        ("position/milesight-at101", "temperature motion", r#"28.3 "moving""#),
+    ] {
+        let rule = |field| match field {
+            "motion" => {
+                json!({"property": "urn:s", "value": field, "enum": {"1": "start", "2": "moving", "3": "stop"}})
             }
-            devices += 1;
-        }
-        assert!(devices >= 2, "{}: {devices} device formats", folder.display());
-        mappings += devices;
+            _ => json!({"property": "urn:n", "value": field}),
+        };
+        let mut document: Value = serde_json::from_str(&file(&format!("{name}.mapping.json"))).unwrap();
+        document["model"] = "urn:m".into();
+        document["observations"] = fields.split(' ').map(rule).collect();
+        assert_eq!(values(&compile(ANY, &document.to_string()), &payload(name)), expected, "{name}");
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(mappings >= 30, "{mappings} mappings");
+}
+
+#[test]
+fn what_industrial_libraries_write_takes_one_rule() {
+    for (library, format, rule, payload, expected) in [
+        ("pymodbus", "Binary", r#""value":{"offset":0,"bits":32,"type":"float","endian":"CDAB"}"#, "000041ac", "21.5"),
+        ("pysunspec2", "Json", r#""compute":"W * 10^W_SF""#, r#"{"W":23456,"W_SF":-1}"#, "2345.6"),
+        ("node-opcua-json", "Json", r#""value":"$.Value","default":0"#, r#"{"UaType":10}"#, "0"),
+        ("node-opcua-json", "Json", r#""value":"$.Value","default":0"#, r#"{"UaType":10,"Value":21.7}"#, "21.7"),
+        ("sparkplug-payload", "Sparkplug", r#""value":"t""#, "08e807120a0a01742009650000ac411800", "21.5"),
+        ("pysparkplug", "Sparkplug", r#""value":"t""#, "08e80712080a0174200150fb011800", "-5"),
+        ("pymeterbus", "MBus", r#""value":"flow temperature""#, "0a5a15f2", "-21.5"),
+        (
+            "ngsildclient",
+            "Json",
+            r#""value":"$.value","unit":{"path":"$.unitCode","codes":"cefact"}"#,
+            r#"{"value":21.5,"unitCode":"CEL"}"#,
+            "21.5",
+        ),
+    ] {
+        let mapping =
+            compile(ANY, &format!(r#"{{"format":"{format}","observations":[{{"property":"urn:t",{rule}}}]}}"#));
+        assert_eq!(values(&mapping, &hex::decode(payload).unwrap_or_else(|_| payload.into())), expected, "{library}");
+    }
+}
+
+#[test]
+fn an_item_is_one_subject_by_urn_and_by_digital_link() {
+    let link = "https://id.gs1.org/01/09506000134352/21/123";
+    for epc in ["urn:epc:id:sgtin:9506000.013435.123", link] {
+        let event = json!({"type": "ObjectEvent", "eventTime": "2026-12-01T12:30:00Z", "eventTimeZoneOffset": "+00:00",
+            "action": "OBSERVE", "epcList": [epc]});
+        assert_eq!(read(&ready("custody/epcis"), event.to_string().as_bytes()).observations[0].subject, subject(link));
+    }
 }

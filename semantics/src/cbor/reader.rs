@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
             }
             (4 | 5, Value::Array(parts)) => match parts.as_slice() {
                 [Value::Number(exponent), Value::Number(mantissa)] => {
-                    let exponent = exponent.to_integer().and_then(|exponent| i32::try_from(exponent).ok());
+                    let exponent = exponent.to_i32();
                     let mantissa = mantissa.to_integer().ok_or(wrong.clone())?;
                     fraction(tag, exponent.ok_or(wrong)?, mantissa).map(Value::Number)
                 }

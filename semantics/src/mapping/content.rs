@@ -118,7 +118,7 @@ impl Content {
             Inside::Tree(Value::Array(list)) => list.len(),
             _ => 0,
         };
-        work.spend(prices::PARSE_BYTE, size)?;
+        work.spend(if matches!(value, Inside::Tree(_)) { prices::STEP } else { prices::PARSE_BYTE }, size)?;
         let mut bytes = self.decoded(value)?;
         if self.mapping.wants_port() {
             let port = port.ok_or(Error::NoValue)?;
@@ -184,7 +184,7 @@ impl<'a> Inside<'a> {
                     Some(digits) => i32::from_str_radix(digits, 16).ok()?,
                     None => text.parse().ok()?,
                 },
-                value => i32::try_from(value.as_number()?.to_integer()?).ok()?,
+                value => value.as_number()?.to_i32()?,
             };
             let (low, high) = if width == 1 { (-0x80, 0xff) } else { (-0x8000, 0xffff) };
             if !(low..=high).contains(&number) {

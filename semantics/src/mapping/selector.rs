@@ -55,6 +55,17 @@ impl RecordSelector {
             && (self.unit.is_none() || self.unit == record.unit)
     }
 
+    /// LwM2M: seen from `/3303/1/5700`, the selector `/3303/*/5701` means instance 1 and no other.
+    fn leaves_instance(&self, current: &Record, other: &Record) -> bool {
+        let (Some(object), Some(resource)) = (&self.prefix, &self.suffix) else { return false };
+        let instance = other.name.strip_suffix(resource.as_str()).unwrap_or_default();
+        let is_of_object = object.len() > 1
+            && object.starts_with('/')
+            && resource.starts_with('/')
+            && current.name.starts_with(object.as_str());
+        is_of_object && !current.name.strip_prefix(instance).is_some_and(|rest| rest.starts_with('/'))
+    }
+
     fn between(&self, name: &str) -> bool {
         let rest = match &self.prefix {
             Some(prefix) => name.strip_prefix(prefix.as_str()),
@@ -270,11 +281,12 @@ impl<'a> Scope<'a> {
                 // One of the same time, and of these the one with the nearest name: the longitude of this latitude, the unit of this
                 // instance.
                 let mut nearest: Option<((bool, usize), &Record)> = None;
-                let mut looked_at = pack.len();
+                work.spend(prices::SCAN_ENTRY, pack.len())?;
+                let mut looked_at = 0usize;
                 for record in pack.iter().filter(|record| selector.fits(record)) {
                     looked_at = looked_at.saturating_add(record.name.len());
                     let rank = (record.time_ms == current.time_ms, common(&record.name, &current.name));
-                    if nearest.is_none_or(|(best, _)| rank > best) {
+                    if nearest.is_none_or(|(best, _)| rank > best) && !selector.leaves_instance(current, record) {
                         nearest = Some((rank, record));
                     }
                 }

@@ -23,8 +23,8 @@ pub(crate) enum RuleUnit {
     Same,
     /// Named by the mapping.
     Fixed { text: String, conversion: Conversion },
-    /// Named by the payload.
-    Found { operand: Operand, codes: Codes },
+    /// Named by the payload; else by the record, in the codes `of_record`.
+    Found { operand: Operand, codes: Codes, of_record: Option<Codes> },
     /// Named by a record, if it has one.
     Record(Codes),
 }
@@ -51,17 +51,15 @@ impl RuleUnit {
         to: &str,
         context: &mut Context<'_>,
     ) -> Result<Self, Error> {
+        let of_record = (context.format.has_records() && kind == ValueKind::Number).then_some(match context.format {
+            Format::Sparkplug | Format::MBus => Codes::Ucum,
+            _ => Codes::Senml,
+        });
         match members.get("unit") {
             Some(_) if !matches!(kind, ValueKind::Number | ValueKind::Position) => {
                 Err(members.wrong("unit", "only numbers have units"))
             }
-            None if context.format.has_records() && kind == ValueKind::Number => {
-                Ok(Self::Record(match context.format {
-                    Format::Sparkplug | Format::MBus => Codes::Ucum,
-                    _ => Codes::Senml,
-                }))
-            }
-            None => Ok(Self::Same),
+            None => Ok(of_record.map_or(Self::Same, Self::Record)),
             Some(Value::Text(text)) => {
                 let wrong = |error: Error| match usual(text).filter(|unit| Unit::parse(unit).is_ok()) {
                     Some(unit) => members.wrong("unit", format!("{error}; is it {}?", quoted(&unit))),
@@ -87,7 +85,7 @@ impl RuleUnit {
                     Some("senml") => Codes::Senml,
                     Some(_) => return Err(members.wrong("codes", "must be ucum, cefact or senml")),
                 };
-                Ok(Self::Found { operand: Operand::of(members, "path", context)?, codes })
+                Ok(Self::Found { operand: Operand::of(members, "path", context)?, codes, of_record })
             }
         }
     }
@@ -112,22 +110,24 @@ impl RuleUnit {
             });
         }
         let number = reading.counted(work)?.ok_or_else(not_a_number)?;
-        let (text, codes) = match self {
-            Self::Same => return Ok(number),
+        let own = |codes: Codes| match scope {
+            Scope::Senml { current: Record { unit: Some(unit), .. }, .. } => Some((unit.clone(), codes)),
+            _ => None,
+        };
+        let unit = match self {
+            Self::Same => None,
             Self::Fixed { conversion, .. } => {
                 work.number(number.bits().saturating_add(conversion.bits()))?;
                 return conversion.apply(&number);
             }
-            Self::Record(codes) => match scope {
-                Scope::Senml { current: Record { unit: Some(unit), .. }, .. } => (unit.clone(), *codes),
-                _ => return Ok(number),
-            },
-            Self::Found { operand, codes } => match operand.evaluate(scope, work)? {
-                Some(Reading::Number(number)) if *codes == Codes::Cefact => (code_of(&number)?, *codes),
-                Some(reading) => (reading.text()?, *codes),
-                None => return Ok(number),
+            Self::Record(codes) => own(*codes),
+            Self::Found { operand, codes, of_record } => match operand.evaluate(scope, work)? {
+                Some(Reading::Number(number)) if *codes == Codes::Cefact => Some((code_of(&number)?, *codes)),
+                Some(reading) => Some((reading.text()?, *codes)),
+                None => of_record.and_then(own),
             },
         };
+        let Some((text, codes)) = unit else { return Ok(number) };
         let unknown = |vocabulary: &str| Error::InvalidUnit {
             unit: text.clone(),
             reason: format!("no unit of {vocabulary} that UCUM has exactly"),

@@ -15,6 +15,9 @@ pub struct Decimal {
     exponent: i32,
 }
 
+/// [`Decimal::bits`] of an `i32`, also of one that came as a binary64.
+const SMALL_BITS_MAX: u64 = 512;
+
 impl Decimal {
     /// `number * 10^exponent`.
     ///
@@ -107,6 +110,14 @@ impl Decimal {
     /// The integer that this is.
     pub fn to_integer(&self) -> Option<BigInt> {
         self.to_rational().to_scaled(0, Rounding::Exact).ok()
+    }
+
+    /// The number, if it is an `i32`. Far exponents are refused before their power is computed, which nobody would pay for.
+    pub(crate) fn to_i32(&self) -> Option<i32> {
+        if self.bits() > SMALL_BITS_MAX {
+            return self.is_zero().then_some(0);
+        }
+        i32::try_from(self.to_integer()?).ok()
     }
 
     /// Whether this is zero.
@@ -273,6 +284,15 @@ mod tests {
 
     fn shown(text: &str) -> String {
         Decimal::parse(text).map_or_else(|error| error.to_string(), |number| number.to_string())
+    }
+
+    #[test]
+    fn small_integers_are_taken_to_the_limit_of_their_size() {
+        let one = |places: u16| Decimal::new(BigInt::from(10).pow(places.into()), -i32::from(places)).unwrap();
+        assert!(one(69).bits() <= SMALL_BITS_MAX && one(70).bits() > SMALL_BITS_MAX);
+        assert_eq!((one(69).to_i32(), one(70).to_i32()), (Some(1), None));
+        let of = |text| Decimal::parse(text).unwrap().to_i32();
+        assert_eq!(["-7e2", "0e4096", "1e4096", "1.5", "3e9"].map(of), [Some(-700), Some(0), None, None, None]);
     }
 
     #[test]

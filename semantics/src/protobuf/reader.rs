@@ -4,7 +4,7 @@ use crate::{
     error::Error,
     json::Value,
     limits::DEPTH_MAX,
-    meter::Work,
+    meter::{Work, prices},
     number::{Decimal, float32, float64},
 };
 use std::collections::BTreeMap;
@@ -42,6 +42,8 @@ impl Reader<'_> {
         work.step()?;
         let schema = self.schema;
         let message = schema.messages.get(message).ok_or(Error::NoValue)?;
+        work.spend(prices::MESSAGE, 1)?;
+        work.spend(prices::SCAN_ENTRY, message.fields.len())?;
         let mut members = BTreeMap::new();
         while self.at < self.end {
             let (number, wire_type) = self.tag()?;

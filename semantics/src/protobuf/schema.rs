@@ -1,7 +1,7 @@
 //! Schemas: as much of the language of `.proto` files as says what messages hold.
 use crate::{
     json::quoted,
-    limits::{DEPTH_MAX, PROTOBUF_FIELDS_MAX},
+    limits::{DEPTH_MAX, PROTOBUF_FIELDS_MAX, PROTOBUF_NAME_BYTES_MAX},
 };
 use std::collections::BTreeMap;
 
@@ -113,6 +113,14 @@ impl Schema {
     }
 }
 
+/// A name within its limit.
+fn bounded(name: &str) -> Result<&str, String> {
+    if name.len() > PROTOBUF_NAME_BYTES_MAX {
+        return Err(format!("a name has at most {PROTOBUF_NAME_BYTES_MAX} bytes"));
+    }
+    Ok(name)
+}
+
 /// A field whose type is still a name.
 struct Raw<'a> {
     number: u32,
@@ -152,7 +160,7 @@ impl<'a> Parser<'a> {
     fn name(&mut self) -> Result<&'a str, String> {
         let name = self.next().unwrap_or_default();
         let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '_' | '.'));
-        if is_name { Ok(name) } else { Err(format!("{}: a name must stand here", quoted(name))) }
+        if is_name { bounded(name) } else { Err(format!("{}: a name must stand here", quoted(name))) }
     }
 
     fn skip_statement(&mut self) {
@@ -277,6 +285,7 @@ impl<'a> Parser<'a> {
                 ";" => {}
                 "option" | "reserved" => self.skip_statement(),
                 value => {
+                    let value = bounded(value)?;
                     self.expect("=")?;
                     let number = self.next().unwrap_or_default();
                     let number = number.parse().map_err(|_| format!("{value}: a value of an enum has a number"))?;

@@ -207,7 +207,7 @@ fn one(
 
 fn take_base(known: &BTreeMap<&str, &Value>, base: &mut Base) -> Result<(), Refused> {
     if let Some(version) = number(known, "bver")? {
-        let version = version.to_integer().and_then(|version| i64::try_from(version).ok());
+        let version = version.to_i32().map(i64::from);
         let is_known = |version: &i64| (1..=VERSION).contains(version) || *version == VERSION_WITH_MORE_UNITS;
         let version = version.filter(is_known);
         let version = version.ok_or(Refused::Reason("versions from 1 to 10 are known, and 26"))?;
