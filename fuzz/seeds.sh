@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# seeds.sh FOLDER: what fuzzing starts from, one folder a target, out of the ready models and their payloads.
+# seeds.sh FOLDER: what fuzzing starts from, one folder a target, out of the ready models and the samples of `bench gas`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seeds=$1
@@ -17,16 +17,30 @@ payload_of() {
 
 # The order of `Format::ALL`.
 formats=(Json Cbor SenmlJson SenmlCbor Binary Epcis AbiEvent AbiCall Protobuf Sparkplug Text MessagePack Xml MBus)
-for document in contracts/models/*/*.mapping.json; do
-  stem=${document%.mapping.json}
-  name=$(basename "$stem")
-  payload_of "$stem" > "$seeds/payload/$name"
+
+# seed NAME DOCUMENT, with the payload on standard input.
+seed() {
+  cat > "$seeds/payload/$1"
+  [[ $2 =~ \"format\":\ ?\"([A-Za-z]+)\" ]]
   for index in "${!formats[@]}"; do
-    grep -q "\"format\": \"${formats[$index]}\"" "$document" || continue
+    [ "${formats[$index]}" = "${BASH_REMATCH[1]}" ] || continue
     # A byte for the format, two for the length of the document.
-    { printf '%02x%04x' "$index" "$(stat -c %s "$document")" | bytes; cat "$document"; payload_of "$stem"; } \
-      > "$seeds/mapping/$name"
+    { printf '%02x%04x' "$index" "$(printf %s "$2" | wc -c)" | bytes; printf %s "$2"; cat "$seeds/payload/$1"; } \
+      > "$seeds/mapping/$1"
   done
+}
+
+for example in contracts/models/*/*.expected.json; do
+  stem=${example%.expected.json}
+  payload_of "$stem" | seed "$(basename "$stem")" "$(cat "${stem%%.*}.mapping.json")"
+done
+
+grep -v '^#' tests/src/journey/samples.txt | while IFS='|' read -r name head repeated count tail document; do
+  # Short seeds are fuzzed faster, but these two say their count in their head.
+  case $name in MessagePack) head=0x91 ;; call) head=${head%"$(printf %04x "$count")"}0001 ;; esac
+  for part in "$head" "$repeated" "$tail"; do
+    if [[ $part == 0x* ]]; then bytes <<< "$part"; else printf %s "${part//\\n/$'\n'}"; fi
+  done | seed "sample-${name// /-}" "$document"
 done
 printf '{"config":{"chainId":1337,"londonBlock":0,"shanghaiTime":0},"gasLimit":"0x1c9c380","difficulty":"0x0","alloc":{}}' \
   > "$seeds/genesis/small"

@@ -11,7 +11,9 @@ use std::sync::LazyLock;
 const NOW_MS: u64 = 1_700_000_000_000;
 
 static MODELS: LazyLock<Vec<Model>> = LazyLock::new(|| {
-    let documents: [&[u8]; 6] = [
+    let documents: [&[u8]; 8] = [
+        br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2}]}"#,
+        include_bytes!("../../contracts/models/lwm2m/model.json"),
         include_bytes!("../../contracts/models/climate/model.json"),
         include_bytes!("../../contracts/models/custody/model.json"),
         include_bytes!("../../contracts/models/energy-meter/model.json"),

@@ -19,9 +19,14 @@ static MAPPINGS: LazyLock<Vec<Mapping>> = LazyLock::new(|| {
     let compile = |(format, program): (Format, String)| {
         Mapping::compile(&model, format, program.as_bytes()).expect("a mapping")
     };
+    let with = |member: &str, value: &str| rules(value).replacen('{', &format!("{{{member},"), 1);
+    let schema = r#""schema":"message A { repeated A a = 1; sint32 t = 2; repeated float f = 3; string s = 4; }""#;
     let position = r#"{"observations":[{"property":"urn:p","position":{"latitude":"$.a","longitude":"$.b"}}]}"#;
     [
         (Format::Json, position.to_owned()),
+        (Format::Protobuf, with(schema, "$.t")),
+        (Format::AbiCall, with(r#""call":"f(int32[] t)""#, "t[0]")),
+        (Format::AbiEvent, with(r#""event":"event E(int32 t)""#, "t")),
         (Format::Xml, rules("$.a")),
         (Format::MessagePack, rules("$.a")),
         (Format::MBus, rules("*temperature")),

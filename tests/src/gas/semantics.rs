@@ -3,6 +3,7 @@ use super::{
     Case,
     machine::{Loop, Machine},
 };
+use crate::journey::samples::samples;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -26,6 +27,7 @@ pub(super) fn cases(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
     let ids = [&small, &large, &kelvin].map(mapping_id);
     let mut cases = documents(model, &large);
     cases.extend(readings(machine.caller, model, ids));
+    cases.extend(formats(machine, model)?);
     cases.extend(numbers());
     cases.extend(bindings(machine)?);
     Ok(cases)
@@ -95,6 +97,30 @@ fn readings(caller: Address, model: B256, [small, large, kelvin]: [B256; 3]) -> 
         case("semantics.record again", "1 value", Loop::Overwrite).calls(50, record(small, |n| payload(1, n + 1), 400)),
         case("semantics.latest", "", Loop::Load).calls(50, latest),
     ]
+}
+
+/// Every format and function of mappings.
+fn formats(machine: &mut Machine, model: B256) -> eyre::Result<Vec<Case>> {
+    let mut cases = Vec::new();
+    for sample in samples() {
+        let place = pervade_semantics::Format::ALL.iter().take_while(|format| **format != sample.format).count();
+        let define = mapping(model, Format::try_from(u8::try_from(place)?)?, &sample.program.replace("urn:t", &iri(0)));
+        machine.call(TO, &[define.abi_encode().into()], 1)?;
+        let call = ISemantics::normalizeCall {
+            mappingId: mapping_id(&define),
+            subject: SUBJECT,
+            payload: sample.payload.into(),
+        };
+        cases.push(
+            Case::new("semantics.normalize", sample.name, Loop::Load, TO).calls(1, vec![call.abi_encode().into(); 12]),
+        );
+    }
+    let link = format!("https://a.example/01/09506000134352/21/{}", "%2f".repeat(20));
+    for (input, identifier) in [("GS1 URN", "urn:epc:id:sgtin:9506000.013435.123"), ("Digital Link", &link)] {
+        let call = ISemantics::subjectOfCall { identifier: identifier.into() }.abi_encode();
+        cases.push(Case::new("semantics.subjectOf", input, Loop::Load, TO).calls(100, vec![call.into(); 1_000]));
+    }
+    Ok(cases)
 }
 
 fn numbers() -> Vec<Case> {

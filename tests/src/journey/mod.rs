@@ -10,6 +10,7 @@ mod chain;
 mod contracts;
 mod device;
 mod requests;
+pub(crate) mod samples;
 pub mod worst;
 
 pub use chain::{Chain, Said, definition_id, events, model_call};

@@ -8,6 +8,7 @@
 //! The functions are run as the precompile runs them, on the library: a unit of its work is a unit of gas, and what the
 //! precompile charges besides (the mapping's document, units, the call itself) is added. What it charges for storage is left
 //! out, time and gas of it.
+use super::samples::samples;
 use crate::components::stage::cpu_ns;
 use alloy_primitives::{B256, Bytes};
 use pervade_semantics::{
@@ -87,7 +88,7 @@ impl fmt::Display for Input {
     }
 }
 
-/// Searches for so long, and answers the slowest input of each function, slowest first.
+/// Searches for so long, and answers the slowest input of each function and of each sample, slowest first.
 pub fn search(seed: u64, time_max: Duration) -> Vec<Worst> {
     let mut random = StdRng::seed_from_u64(seed);
     let begun = Instant::now();
@@ -98,6 +99,13 @@ pub fn search(seed: u64, time_max: Duration) -> Vec<Worst> {
             Some(pool) => pool.push(worst),
             None => pools.push(vec![worst]),
         }
+    }
+    // Each has a pool of its own: else the slowest format would crowd out the others.
+    for sample in samples() {
+        let is_tree = matches!(sample.format, Format::Xml | Format::MessagePack);
+        let extract = is_tree.then(|| Input::Extract(sample.format, sample.payload.clone(), "$[0]".into()));
+        let normalize = Input::Normalize(sample.format, sample.program.to_owned(), sample.payload);
+        pools.extend(extract.into_iter().chain([normalize]).filter_map(measure).map(|worst| vec![worst]));
     }
     while begun.elapsed() < time_max {
         for pool in &mut pools {
@@ -248,6 +256,10 @@ fn seeds() -> Vec<Input> {
     let pack = list("{\"n\":\"b\",\"v\":1e900,\"bv\":1e-99,\"t\":1e-99},");
     seeds.push(Input::Normalize(Format::SenmlJson, rule(r#""value":"a""#), pack.clone()));
     seeds.push(Input::Normalize(Format::SenmlJson, rule(r#""value":"*b""#), pack));
+    let registers = r#"{"content":{"each":"$.n","value":"$.r","encoding":"registers",
+        "mapping":{"format":"Binary","observations":[{"property":"urn:t","value":{"offset":0,"bits":8}}]}}}"#;
+    let far = format!(r#"{{"r":[1e4096],"n":[{}1]}}"#, "1,".repeat(1_000));
+    seeds.push(Input::Normalize(Format::Json, registers.into(), far.into_bytes()));
     let power = r#"{"name":"a","bits":256},{"repeat":"60000","layout":[{"name":"b","compute":"(a^8) % 7 + a^8 / 3"}]}"#;
     seeds.push(Input::Normalize(Format::Binary, program(power, r#""value":"b""#), vec![0xff; 32]));
     let spin = r#"{"repeat":"60000","layout":[{"when":"1","then":[]}]}"#;
@@ -305,7 +317,13 @@ fn change_bytes(bytes: &mut Vec<u8>, random: &mut StdRng) {
     let start = random.random_range(0..bytes.len());
     let end = (start + random.random_range(1..=64)).min(bytes.len());
     let piece = bytes[start..end].to_vec();
-    match random.random_range(0..5) {
+    match random.random_range(0..7) {
+        // Everywhere at once: a change to one of many equal elements is lost in the noise.
+        5 | 6 => {
+            let old = bytes[start];
+            let new = if old.is_ascii_digit() { random.random_range(b'0'..=b'9') } else { random.random() };
+            bytes.iter_mut().filter(|byte| **byte == old).for_each(|byte| *byte = new);
+        }
         0 => bytes[start] = random.random(),
         1 => {
             bytes[start] =
@@ -336,6 +354,11 @@ fn change_text(text: &str, random: &mut StdRng) -> String {
         ("\"when\":\"1\"", "\"when\":\"1 + 1 + 1\""),
         ("$[0]", "$[-1]"),
         ("$[0]", "$[1][0]['a']"),
+        ("(x)", "(x^7)"),
+        ("(x)", "(1 / x)"),
+        ("(x)", "(x * 1e300)"),
+        ("10^s", "f^s"),
+        ("3603.7", "3603.7777777777777777777777777777777"),
         ("% 7", "% 3"),
         ("/ 3", "/ a"),
         ("\"bits\":1}", "\"bits\":12}"),
@@ -365,6 +388,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn samples_have_every_format_and_are_read_whole() {
+        for sample in samples() {
+            let mapping = Mapping::compile(&model(), sample.format, sample.program.as_bytes()).expect(sample.name);
+            let said = mapping.read(B256::ZERO, &sample.payload, 0, &mut Counter::default()).expect(sample.name);
+            assert!(said.left_out.is_empty() && !said.observations.is_empty(), "{}: {:?}", sample.name, said.left_out);
+        }
+        for format in Format::ALL {
+            assert!(samples().any(|sample| sample.format == format), "{format:?}");
+        }
+    }
+
+    #[test]
     fn a_short_search_finds_an_input_of_every_function_and_none_takes_long() {
         let found = search(1, Duration::from_secs(2));
         for worst in &found {
@@ -373,6 +408,7 @@ mod tests {
         }
         let mut functions: Vec<_> = found.iter().map(|worst| worst.function).collect();
         functions.sort_unstable();
+        functions.dedup();
         assert_eq!(functions, ["convert", "extract", "normalize", "translate"]);
     }
 }
