@@ -9,6 +9,7 @@ use crate::{
     policy::{Admitted, Policy, Resolve},
     subscription::{Line, Subscription},
     target::{Scheme, Target},
+    telegram::Opener,
     template::expand,
     thing::Form,
     tls::Tls,
@@ -128,6 +129,7 @@ impl Bindings {
         key: [u8; 32],
     ) -> Result<Answer, Failure> {
         let reach = &*self.reach;
+        let opener = Opener::of(reach.policy.config(), thing, operation, affordance, input)?;
         let attempt = async {
             let (admitted, exchange) = reach.choose(thing, operation, affordance, input, key).await?;
             match admitted.target().scheme {
@@ -139,7 +141,9 @@ impl Bindings {
         };
         // A binding's future holds its buffers: on the heap, not in every caller's.
         let attempt = Box::pin(tokio::time::timeout(reach.policy.config().attempt_timeout, attempt));
-        attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
+        let answer = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        let Some(opener) = opener else { return Ok(answer) };
+        Ok(Answer { body: opener.open(&answer.body)?, content_type: None, ..answer })
     }
 
     /// Fetches bytes of a file by its content identifier (binary or text; length 0: to its end) from the operator's gateways of
@@ -194,6 +198,7 @@ impl Bindings {
         // Where a name leads changes, so that is looked at with every connection.
         let list = async |target| self.reach.policy.list(&target);
         self.reach.choose_by(thing, operation, affordance, (&Input::default(), [0; 32]), list).await?;
+        let opener = Opener::of(self.reach.policy.config(), thing, operation, affordance, &Input::default())?;
         let (reach, thing, affordance) = (self.reach.clone(), thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
         Ok(Subscription::start(move |mut line| {
@@ -203,7 +208,8 @@ impl Bindings {
                 let failure = reach.follow(&thing, operation, &affordance, &session, &mut line).await;
                 (line, failure)
             }
-        }))
+        })
+        .opened_by(opener))
     }
 }
 

@@ -29,12 +29,14 @@ use crate::{
     error::GatewayError,
     limits,
     target::{Scheme, Target, TargetHost},
+    telegram::{KeyFile, KeysText},
 };
 use serde::Deserialize;
 use std::{
     fmt, fs,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -48,6 +50,7 @@ pub struct GatewayConfig {
     /// Each with the host and port that may see it.
     pub(crate) credentials: Vec<((TargetHost, u16), Credential)>,
     pub(crate) ipfs: Vec<Target>,
+    pub(crate) keys: Vec<Arc<KeyFile>>,
 }
 
 /// What may be reached.
@@ -99,6 +102,8 @@ struct File {
     credential: Vec<CredentialText>,
     #[serde(default)]
     ipfs: Vec<IpfsText>,
+    #[serde(default)]
+    keys: Vec<KeysText>,
 }
 
 #[derive(Deserialize)]
@@ -153,6 +158,7 @@ impl Default for GatewayConfig {
             aliases: Vec::new(),
             credentials: Vec::new(),
             ipfs: Vec::new(),
+            keys: Vec::new(),
         }
     }
 }
@@ -197,6 +203,7 @@ impl GatewayConfig {
             ("allow", parsed.allow.len()),
             ("alias", parsed.alias.len()),
             ("credential", parsed.credential.len()),
+            ("keys", parsed.keys.len()),
         ];
         if let Some((field, length)) = lengths.into_iter().find(|(_, length)| *length > limits::CONFIGURED_MAX) {
             return Err(wrong(field.to_owned(), length, "at most 1,024 of them"));
@@ -235,6 +242,12 @@ impl GatewayConfig {
                 .into_iter()
                 .enumerate()
                 .map(|(i, credential)| credential.check(i, folder, &enumerate("credential")))
+                .collect::<Result<_, _>>()?,
+            keys: parsed
+                .keys
+                .into_iter()
+                .enumerate()
+                .map(|(i, keys)| keys.check(i, folder).map(Arc::new))
                 .collect::<Result<_, _>>()?,
             ipfs: parsed
                 .ipfs

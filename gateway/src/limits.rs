@@ -43,12 +43,14 @@ pub const CONTEXTS_MAX: usize = 16;
 pub const TERM_DEPTH_MAX: usize = 4;
 /// Addresses that one name may have.
 pub const RESOLVED_ADDRESSES_MAX: usize = 16;
-/// Rules, aliases and credentials of a configuration, each.
+/// Rules, aliases, credentials and key files of a configuration, each.
 pub const CONFIGURED_MAX: usize = 1_024;
 /// Bytes that are read of one HTTP exchange: the largest answer in chunks of a byte, its head, and interim answers before it.
 pub const HTTP_BYTES_MAX: u64 = 2 * 1024 * 1024;
 /// A file with a secret or a certificate.
 pub const SECRET_FILE_BYTES_MAX: u64 = 64 * 1024;
+/// A file with keys of meters: 200,000 with two keys each.
+pub const KEY_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 const _: () = {
     assert!(INPUT_BYTES_MAX <= ANSWER_BYTES_MAX);

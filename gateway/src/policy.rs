@@ -202,7 +202,7 @@ fn public(target: &Target, addresses: &[IpAddr]) -> Result<IpAddr, Failure> {
 }
 
 /// Whether a path is of a pattern: `*` stands for any text within a segment, `**` at the end for any text.
-fn path_matches(pattern: &str, path: &str) -> bool {
+pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
     if let Some(start) = pattern.strip_suffix("**") {
         let depth = start.matches('/').count();
         let cut = path.match_indices('/').nth(depth.saturating_sub(1)).map(|(place, _)| place.saturating_add(1));

@@ -9,7 +9,7 @@
 //!
 //! A lost connection is reported once and built anew, with pauses that grow and vary. What was delivered over the old one
 //! and not accepted comes again: whoever follows a thing sees every message at least once.
-use crate::{error::Failure, limits};
+use crate::{error::Failure, limits, telegram::Opener};
 use bytes::Bytes;
 use futures_util::Stream;
 use rand::Rng;
@@ -26,6 +26,7 @@ use tokio::{sync::mpsc, task::JoinHandle};
 pub struct Subscription {
     messages: mpsc::Receiver<Result<Message, Failure>>,
     task: JoinHandle<()>,
+    opener: Option<Opener>,
 }
 
 /// One message of a thing.
@@ -86,9 +87,15 @@ impl Drop for Receipt {
 }
 
 impl Subscription {
-    /// The next message; a failure for every connection that was lost; `None` when it has ended.
+    /// The next message; a failure for every connection that was lost and every telegram that was refused; `None` when it has ended.
     pub async fn next(&mut self) -> Option<Result<Message, Failure>> {
-        self.messages.recv().await
+        futures_util::StreamExt::next(self).await
+    }
+
+    /// Has its messages opened, if they are enciphered telegrams.
+    pub(crate) fn opened_by(mut self, opener: Option<Opener>) -> Self {
+        self.opener = opener;
+        self
     }
 
     /// Follows with `connect`, which runs one connection until it fails.
@@ -116,7 +123,7 @@ impl Subscription {
                 pause = pause.saturating_mul(2).min(limits::RECONNECT_PAUSE_MAX);
             }
         });
-        Self { messages, task }
+        Self { messages, task, opener: None }
     }
 }
 
@@ -124,7 +131,10 @@ impl Stream for Subscription {
     type Item = Result<Message, Failure>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.messages.poll_recv(context)
+        match (self.messages.poll_recv(context), &self.opener) {
+            (Poll::Ready(Some(Ok(message))), Some(opener)) => Poll::Ready(Some(opener.open_message(message))),
+            (other, _) => other,
+        }
     }
 }
 

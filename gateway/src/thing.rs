@@ -6,7 +6,7 @@ mod input;
 
 pub use input::Input;
 
-use crate::{error::Failure, limits};
+use crate::{error::Failure, limits, telegram::Origin};
 use alloy_primitives::B256;
 use serde_json::{Map, Value};
 
@@ -116,6 +116,7 @@ pub struct Thing {
     /// Prefixes that the description gives to vocabularies of protocol bindings, and the usual ones.
     prefixes: Vec<(String, &'static str)>,
     document: Map<String, Value>,
+    pub(crate) origin: Option<Origin>,
 }
 
 impl Thing {
@@ -133,7 +134,18 @@ impl Thing {
             return Err(Failure::malformed("the description is not a JSON object"));
         };
         let base = document.get("base").and_then(Value::as_str).map(str::to_owned);
-        Ok(Self { base, prefixes: prefixes(document.get("@context")), document })
+        Ok(Self { base, prefixes: prefixes(document.get("@context")), document, origin: None })
+    }
+
+    /// Says where the description comes from. Without that the thing gets no keys of meters.
+    #[must_use]
+    pub fn with_origin(self, origin: Origin) -> Self {
+        Self { origin: Some(origin), ..self }
+    }
+
+    /// A member of an affordance.
+    pub(crate) fn term(&self, operation: Operation, affordance: &str, name: &str) -> Option<&Value> {
+        self.document.get(operation.affordances())?.get(affordance)?.get(name)
     }
 
     /// Its `id`; empty if the description has none.

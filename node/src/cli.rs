@@ -97,7 +97,7 @@ pub enum Command {
     /// Registers things on a running chain, and shows what they say
     #[command(subcommand)]
     Thing(ThingCommand),
-    /// Checks and runs mappings of devices' payloads, without a chain
+    /// Checks and runs mappings of devices' payloads, and defines them on a chain
     #[command(subcommand)]
     Mapping(MappingCommand),
     /// Prints completions of this command line for a shell

@@ -11,6 +11,12 @@ async fn a_sensor_that_signs_nothing_gives_an_alarm_in_a_contract_within_seconds
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_enciphered_meter_is_read_on_the_chain() {
+    let folder = tempfile::tempdir().unwrap();
+    pervade_tests::gateway::enciphered_meter(folder.path()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn shipping_cost_is_agreed_upon_by_four_gateways_and_lies_are_not() {
     let folder = tempfile::tempdir().unwrap();
     println!("{}", shipping_cost(folder.path()).await.unwrap());

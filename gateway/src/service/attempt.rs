@@ -115,7 +115,7 @@ pub(crate) async fn attempt(chain: &Chain, bindings: &Bindings, request: &Reques
 }
 
 async fn perform(bindings: &Bindings, request: &Request, description: &str, chain_id: u64) -> Result<Answer, Failure> {
-    let thing = Thing::parse(description.as_bytes())?;
+    let thing = Thing::parse(description.as_bytes())?.with_origin(crate::Origin::Chain(request.thing));
     let mut input = Input::parse(&request.input)?;
     input.set_variable(REQUEST_VARIABLE, encode_prefixed(request.request_id.to_be_bytes::<32>()).into());
     if let Some(nonce) = nonce(request, chain_id) {

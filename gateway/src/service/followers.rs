@@ -178,7 +178,7 @@ impl Followers {
             let way = Way {
                 id,
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
-                thing: thing.clone(),
+                thing: thing.clone().with_origin(crate::Origin::Chain(id)),
                 operation,
                 affordance,
                 // Descriptions need not have an id.
@@ -230,6 +230,7 @@ impl Way {
 
     /// Hands messages over until their subscription ends, or the service does.
     async fn forward(&self, mut messages: Subscription, trouble: &mut Trouble, link: &mut Link) -> ControlFlow<()> {
+        let mut unopened = Trouble::default();
         while let Some(next) = messages.next().await {
             match next {
                 Ok(message) => {
@@ -246,6 +247,12 @@ impl Way {
                     };
                     if self.arrivals.send(arrived).await.is_err() {
                         return ControlFlow::Break(());
+                    }
+                }
+                // A receiver hears the neighbours' meters, too: one refusal is told now and then.
+                Err(failure) if failure.is_unopened() => {
+                    if unopened.is_new("", Instant::now()) {
+                        self.warn(&failure, trouble);
                     }
                 }
                 Err(failure) => {

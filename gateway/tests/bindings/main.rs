@@ -10,4 +10,5 @@ mod nginx;
 mod rabbitmq;
 mod servers;
 mod ssrf;
+mod telegrams;
 mod world;

@@ -17,14 +17,14 @@ use tempfile::TempDir;
 const HOST: &str = "broker.example";
 
 /// A broker that keeps its sessions on disk.
-struct Broker {
+pub struct Broker {
     folder: TempDir,
-    port: u16,
+    pub port: u16,
     server: Option<Server>,
 }
 
 impl Broker {
-    fn new(settings: &str) -> Self {
+    pub fn new(settings: &str) -> Self {
         let mut broker = Self { folder: tempfile::tempdir().unwrap(), port: free_port(), server: None };
         let folder = broker.folder.path().display();
         // As root it would become a user who cannot read its files.
@@ -93,7 +93,7 @@ async fn answers_are_taken_at_the_limit_and_refused_one_past_it() {
 }
 
 /// A client of others, connected, whose events are drawn in the background.
-async fn device(port: u16) -> AsyncClient {
+pub async fn device(port: u16) -> AsyncClient {
     let mut options = MqttOptions::new(format!("device-{port}"), "127.0.0.1", port);
     options.set_max_packet_size(Some(8 << 20));
     let (client, mut events) = AsyncClient::new(options, 16);

@@ -117,7 +117,7 @@ fn root() -> PathBuf {
 }
 
 /// Runs a command of the binary against a node; what it prints.
-fn pervade(url: &str, arguments: &[&str]) -> eyre::Result<String> {
+pub(super) fn pervade(url: &str, arguments: &[&str]) -> eyre::Result<String> {
     let output = Command::new(pervade_binary()?).args(arguments).args(["--rpc", url]).output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -126,7 +126,7 @@ fn pervade(url: &str, arguments: &[&str]) -> eyre::Result<String> {
 }
 
 /// The identifier on the line of a step.
-fn named(said: &str, step: &str) -> eyre::Result<B256> {
+pub(super) fn named(said: &str, step: &str) -> eyre::Result<B256> {
     let line = said.lines().find(|line| line.split_whitespace().next() == Some(step));
     let id = line.and_then(|line| line.split_whitespace().nth(1)).wrap_err_with(|| format!("no {step} in {said}"))?;
     Ok(id.parse()?)

@@ -85,7 +85,7 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     };
     let text = compact(&text)
         .map_err(|error| NodeError::Mapping { file: args.description.clone(), reason: error.to_string() })?;
-    let thing = Thing::parse(text.as_bytes()).map_err(failed)?;
+    let thing = Thing::parse(text.as_bytes()).map_err(failed)?.with_origin(pervade_gateway::Origin::Operator);
     let input = Input::parse(args.input.as_bytes()).map_err(failed)?;
     let operation = Operation::from(args.operation);
     let (target, address) =

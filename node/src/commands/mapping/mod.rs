@@ -1,9 +1,12 @@
-//! `pervade mapping`: checks mappings and runs them over payloads, without a chain.
+//! `pervade mapping`: checks mappings and runs them over payloads, without a chain; defines them on one.
 mod files;
 mod init;
 mod run;
 
-use crate::NodeError;
+use crate::{
+    NodeError,
+    account::{Account, AccountArgs},
+};
 use alloy_primitives::keccak256;
 use clap::{Args, Subcommand};
 pub(super) use files::load;
@@ -23,6 +26,19 @@ pub enum MappingCommand {
     Subject(SubjectArgs),
     /// Puts a mapping into an envelope: what a server or a queue makes of a device's payloads
     Wrap(WrapArgs),
+    /// Defines a mapping and its model on a chain, unless they are there, and prints their identifiers
+    Define(Box<DefineArgs>),
+}
+
+/// A mapping for a chain.
+#[derive(Debug, Args)]
+pub struct DefineArgs {
+    /// Mapping and model.
+    #[command(flatten)]
+    pub mapping: MappingArgs,
+    /// Who pays.
+    #[command(flatten)]
+    pub account: AccountArgs,
 }
 
 /// An example, and the model that it is to be read into.
@@ -112,6 +128,10 @@ pub fn run(command: MappingCommand) -> Result<(), NodeError> {
             Ok(())
         }
         MappingCommand::Wrap(args) => wrap(&args),
+        MappingCommand::Define(args) => super::block_on(async {
+            let account = Account::open(&args.account).await?;
+            super::thing::define(&account, &args.mapping.file, args.mapping.model.as_deref()).await.map(drop)
+        })?,
     }
 }
 

@@ -43,6 +43,9 @@ pub struct AddArgs {
     /// The broker wants the user and password that its gateway's operator has configured
     #[arg(long)]
     pub login: bool,
+    /// Its messages are enciphered telegrams, which gateways open with their operators' keys
+    #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
+    pub cipher: Option<String>,
     /// Account of a gateway that serves the thing; may be given several times (without it: the gateway of the node that is asked)
     #[arg(long = "gateway", value_name = "ADDRESS")]
     pub gateways: Vec<Address>,
@@ -104,7 +107,7 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
         return description::of_file(file, &text, mapping);
     }
     let url = args.mqtt.as_ref().or(args.amqp.as_ref()).map(String::as_str).unwrap_or_default();
-    let source = Source { url, property: &args.property, has_login: args.login };
+    let source = Source { url, property: &args.property, has_login: args.login, cipher: args.cipher.as_deref() };
     Ok(description::of_source(&args.id, &source, mapping))
 }
 
@@ -146,7 +149,7 @@ pub(in crate::commands) async fn register_station(
     topic: &str,
     gateway: Option<Address>,
 ) -> Result<(), NodeError> {
-    let source = Source { url: topic, property: "heard", has_login: false };
+    let source = Source { url: topic, property: "heard", has_login: false, cipher: None };
     let thing = register(account, id, description::of_source(id, &source, None)).await?;
     let gateways = match gateway {
         Some(gateway) => vec![gateway],

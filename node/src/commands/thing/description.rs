@@ -1,7 +1,7 @@
 //! Thing Descriptions for things that are told by a flag or two.
 use crate::NodeError;
 use alloy_primitives::B256;
-use pervade_gateway::{MAPPING_TERM, Operation, Thing};
+use pervade_gateway::{CIPHER_TERM, MAPPING_TERM, Operation, Thing};
 use serde_json::{Map, Value, json};
 use std::path::Path;
 
@@ -13,6 +13,8 @@ pub(super) struct Source<'a> {
     pub(super) property: &'a str,
     /// Whether the broker wants a user and password.
     pub(super) has_login: bool,
+    /// How its telegrams are enciphered.
+    pub(super) cipher: Option<&'a str>,
 }
 
 /// The description of a thing with one property, which a broker brings.
@@ -24,6 +26,9 @@ pub(super) fn of_source(id: &str, source: &Source<'_>, mapping: Option<B256>) ->
         "forms": [{ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] }],
     });
     name_mapping(&mut property, mapping);
+    if let Some(cipher) = source.cipher {
+        property[CIPHER_TERM] = cipher.into();
+    }
     json!({
         "@context": "https://www.w3.org/2022/wot/td/v1.1",
         "id": id,
@@ -75,7 +80,8 @@ mod tests {
     #[test]
     fn a_url_is_enough_for_a_description_that_the_chain_takes() {
         let mapping = B256::repeat_byte(7);
-        let source = Source { url: "mqtt://broker.example/plant/cellar", property: "state", has_login: false };
+        let source =
+            Source { url: "mqtt://broker.example/plant/cellar", property: "state", has_login: false, cipher: None };
         let description = of_source(ID, &source, Some(mapping));
         check_description(ID, description.as_bytes()).unwrap();
         let thing = Thing::parse(description.as_bytes()).unwrap();

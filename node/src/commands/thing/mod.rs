@@ -10,7 +10,7 @@ mod watch;
 pub use add::AddArgs;
 pub(super) use add::register_station;
 pub use show::ListArgs;
-pub(super) use vocabulary::define_text;
+pub(super) use vocabulary::{define, define_text};
 
 use super::say;
 use crate::{

@@ -11,7 +11,11 @@ use std::path::Path;
 ///
 /// # Errors
 /// A file is wrong, or the chain refuses it.
-pub(super) async fn define(account: &Account, file: &Path, model: Option<&Path>) -> Result<B256, NodeError> {
+pub(in crate::commands) async fn define(
+    account: &Account,
+    file: &Path,
+    model: Option<&Path>,
+) -> Result<B256, NodeError> {
     let (mapping, program) = load(file, model)?;
     define_compiled(account, &file.display().to_string(), &mapping, program).await
 }
