@@ -10,7 +10,7 @@ use crate::{
     policy::{Admitted, Policy, Resolve},
     subscription::{Line, Subscription},
     target::{Scheme, Target},
-    template::expand,
+    telegram::Opener,
     tls::Tls,
 };
 use alloy_primitives::{hex, keccak256};
@@ -63,6 +63,7 @@ impl Bindings {
         key: [u8; 32],
     ) -> Result<Answer, Failure> {
         let reach = &*self.reach;
+        let opener = Opener::of(reach.policy.config(), thing, operation, affordance, input)?;
         let attempt = async {
             let (admitted, exchange) = reach.choose(thing, operation, affordance, input, key).await?;
             match admitted.target().scheme {
@@ -74,7 +75,9 @@ impl Bindings {
         };
         // A binding's future holds its buffers: on the heap, not in every caller's.
         let attempt = Box::pin(tokio::time::timeout(reach.policy.config().attempt_timeout, attempt));
-        attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
+        let answer = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        let Some(opener) = opener else { return Ok(answer) };
+        Ok(Answer { body: opener.open(&answer.body)?, content_type: None, ..answer })
     }
 
     /// Fetches bytes of a file by its content identifier (binary or text; length 0: to its end) from the operator's gateways of
@@ -129,6 +132,7 @@ impl Bindings {
         // Where a name leads changes, so that is looked at with every connection.
         let list = async |target| self.reach.policy.list(&target);
         self.reach.choose_by(thing, operation, affordance, (&Input::default(), [0; 32]), list).await?;
+        let opener = Opener::of(self.reach.policy.config(), thing, operation, affordance, &Input::default())?;
         let (reach, thing, affordance) = (self.reach.clone(), thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
         Ok(Subscription::start(move |mut line| {
@@ -138,7 +142,8 @@ impl Bindings {
                 let failure = reach.follow(&thing, operation, &affordance, &session, &mut line).await;
                 (line, failure)
             }
-        }))
+        })
+        .opened_by(opener))
     }
 }
 
@@ -200,12 +205,8 @@ impl Reach {
         let mut worst: Option<Failure> = None;
         for mut form in thing.forms(operation, affordance)? {
             let chosen = async {
-                let href = expand(&form.href, &thing.variables(operation, affordance, &input.variables))?;
-                let mut target = Target::parse(&href, thing.base())?;
-                match thing.is_model() {
-                    true => form.filter = Some(target.name_fleet(&form, operation)?),
-                    false => target.name_by_terms(&form)?,
-                }
+                let target =
+                    Target::of(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;
                 let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
                 let exchange = Exchange { operation, form, body, key };
                 if matches!(target.scheme, Scheme::Http | Scheme::Https) {

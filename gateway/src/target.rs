@@ -11,9 +11,10 @@ use crate::{
     error::Failure,
     filter::TopicFilter,
     limits,
-    thing::{Form, Operation},
+    template::expand,
+    thing::{Form, Operation, Thing},
 };
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::{fmt, net::IpAddr};
 use url::{Host, Url};
 
@@ -166,6 +167,24 @@ impl Target {
         Ok(Self { scheme, host, port, path: path.to_owned(), query: url.query().map(str::to_owned) })
     }
 
+    /// Where a form of a thing points, with these variables. A form of a Thing Model gets its filter.
+    ///
+    /// # Errors
+    /// As [`Self::parse`], [`Self::name_by_terms`] and [`Self::name_fleet`].
+    pub(crate) fn of(
+        thing: &Thing,
+        operation: Operation,
+        form: &mut Form,
+        variables: &Map<String, Value>,
+    ) -> Result<Self, Failure> {
+        let mut target = Self::parse(&expand(&form.href, variables)?, thing.base())?;
+        match thing.is_model() {
+            true => form.filter = Some(target.name_fleet(form, operation)?),
+            false => target.name_by_terms(form)?,
+        }
+        Ok(target)
+    }
+
     /// Writes what a form names beside its address into the path, so that it is judged like the rest.
     ///
     /// # Errors
@@ -198,7 +217,7 @@ impl Target {
     ///
     /// # Errors
     /// Unsupported unless it is a subscription over MQTT; malformed as [`Self::name_filter`].
-    pub(crate) fn name_fleet(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
+    fn name_fleet(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
         if !operation.is_subscription() || !matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
             return Err(Failure::unsupported("a fleet as a whole can only be followed, and only over MQTT"));
         }

@@ -100,7 +100,7 @@ pub enum Command {
     /// Registers many devices of one kind at once, which one subscription brings
     #[command(subcommand)]
     Fleet(FleetCommand),
-    /// Checks and runs mappings of devices' payloads, without a chain
+    /// Checks and runs mappings of devices' payloads, and defines them on a chain
     #[command(subcommand)]
     Mapping(MappingCommand),
     /// Prints completions of this command line for a shell

@@ -234,7 +234,7 @@ impl Followers {
                     answers: answers.then_some(followed.number),
                 }),
                 mapping: thing.mapping(operation, &affordance).unwrap_or_default(),
-                thing: thing.clone(),
+                thing: thing.clone().with_origin(crate::Origin::Chain(id)),
                 operation,
                 // Descriptions need not have an id.
                 gateway: format!("{} {id}", self.own),
@@ -284,6 +284,7 @@ impl Way {
 
     /// Hands messages over until their subscription ends, or the service does.
     async fn forward(&self, mut messages: Subscription, trouble: &mut Trouble, link: &mut Link) -> ControlFlow<()> {
+        let mut unopened = Trouble::default();
         while let Some(next) = messages.next().await {
             match next {
                 Ok(message) => {
@@ -306,10 +307,15 @@ impl Way {
                         return ControlFlow::Break(());
                     }
                 }
+                // A receiver hears the neighbours' meters, too: one refusal is told now and then.
+                Err(failure) if failure.is_unopened() => {
+                    if unopened.is_new("", Instant::now()) {
+                        self.warn(&failure, trouble);
+                    }
+                }
                 Err(failure) => {
                     // One message that cannot be taken says nothing about the link: else whoever writes to a topic could have others doubted.
-                    if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed | FailureCode::NotAllowed)
-                    {
+                    if !matches!(failure.code, FailureCode::TooLarge | FailureCode::Malformed) {
                         link.lost(Instant::now());
                     }
                     self.warn(&failure, trouble);

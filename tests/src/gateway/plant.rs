@@ -43,10 +43,21 @@ impl Plant {
     /// # Errors
     /// One does not start.
     pub async fn start(folder: &Path, protocol: Protocol) -> eyre::Result<Self> {
+        Self::start_with(folder, protocol, "").await
+    }
+
+    /// The same with a configuration of the gateway, in which `BROKER` stands for the broker's address.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(folder: &Path, protocol: Protocol, config: &str) -> eyre::Result<Self> {
         let broker = Broker::start(protocol, &folder.join("broker")).await?;
         let address = format!("{}://127.0.0.1:{}", protocol.scheme(), broker.port());
         let options = NodeOptions::dev(&folder.join("node")).arg("--dev.period").arg("200ms");
         let options = options.arg("--dev.gaslimit").arg("200000000").arg("--gateway.allow").arg(&address);
+        let file = folder.join("gateway.toml");
+        std::fs::write(&file, config.replace("BROKER", &address))?;
+        let options = options.arg("--gateway").arg(file.display().to_string());
         Ok(Self { broker, node: RunningNode::start(&options).await?, options, address })
     }
 

@@ -1,7 +1,7 @@
 //! Devices as they are sold, on real brokers, brought to the chain by commands alone.
-use alloy_primitives::{B256, hex};
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{IThings, fleet::instance_name};
+use alloy_primitives::{B256, hex, keccak256};
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{ISemantics, IThings, fleet::instance_name};
 use pervade_tests::gateway::{GatewayProcess, Plant, Protocol, allow, gateway_key, named, until};
 use serde_json::{Value, json};
 use std::{fs, process::Command};
@@ -208,4 +208,32 @@ async fn watch_and_try_say_which_value_is_left_out_and_why() -> eyre::Result<()>
     watch.kill()?;
     watch.wait()?;
     told
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_enciphered_meter_is_read_on_the_chain_alone_and_in_a_fleet() -> eyre::Result<()> {
+    // A Kamstrup Multical 21 of wmbusmeters' tests, at 6,408 litres.
+    let telegram = "2A442D2C998734761B168D2091D37CAC21E1D68CDAFFCD3DC452BD802913FF7B1706CA9E355D6C2701CC24";
+    let (folder, owner) = (tempfile::tempdir()?, pervade_tests::harness::dev_account(0).address());
+    fs::write(folder.path().join("keys"), "76348799 28F64A24988064A079AA2C807D6102AE")?;
+    let keys =
+        format!("[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = 'BROKER/meter/*'\nregistered_by = ['{owner}']");
+    let plant = Plant::start_with(folder.path(), Protocol::Mqtt, &keys).await?;
+    let (mapping, engineer) = ("models/water-meter/mbus-water.mapping.json", plant.engineer().await?);
+    let defined = plant.run(&format!("mapping define {mapping}"))?;
+    let call = ISemantics::mappingOfCall { mappingId: named(&defined, "mapping")? };
+    let model = engineer.view(SEMANTICS_ADDRESS, &call).await?.model;
+    let add = |what: &str| plant.run(&format!("{what} --cipher wmbus --mapping {mapping}"));
+    let alone = named(&add("thing add urn:example:water --mqtt BROKER/meter/1")?, "thing")?;
+    let fleet = named(&add("fleet add urn:example:{{N}} --mqtt BROKER/meter/{{N}} --admit 1")?, "fleet")?;
+    let property = keccak256("http://qudt.org/vocab/quantitykind/LiquidVolume");
+    for thing in [alone, instance_name(fleet, "urn:example:1")] {
+        let latest = ISemantics::latestCall { source: thing, subject: thing, model, property };
+        until("the reading", async || {
+            plant.say("meter/1", telegram).await?;
+            Ok(engineer.view(SEMANTICS_ADDRESS, &latest).await.is_ok_and(|seen| seen.number.as_i64() == 6_408))
+        })
+        .await?;
+    }
+    Ok(())
 }

@@ -2,7 +2,7 @@
 use super::names::is_fleet;
 use crate::NodeError;
 use alloy_primitives::B256;
-use pervade_gateway::{MAPPING_TERM, Operation, Thing};
+use pervade_gateway::{CIPHER_TERM, MAPPING_TERM, Operation, Thing};
 use serde_json::{Map, Value, json};
 use std::path::Path;
 
@@ -14,6 +14,8 @@ pub(super) struct Source<'a> {
     pub(super) property: &'a str,
     /// Whether the broker wants a user and password.
     pub(super) has_login: bool,
+    /// How its telegrams are enciphered.
+    pub(super) cipher: Option<&'a str>,
 }
 
 /// The description of a thing with one property, which a broker brings.
@@ -33,6 +35,9 @@ pub(super) fn of_source(id: &str, source: &Source<'_>, mapping: Option<B256>) ->
         "forms": [form],
     });
     name_mapping(&mut property, mapping);
+    if let Some(cipher) = source.cipher {
+        property[CIPHER_TERM] = cipher.into();
+    }
     let mut description = json!({
         "@context": "https://www.w3.org/2022/wot/td/v1.1",
         "id": id,
@@ -49,7 +54,7 @@ pub(super) fn of_source(id: &str, source: &Source<'_>, mapping: Option<B256>) ->
 
 /// The description that `pervade thing add` makes of an address alone.
 pub(in crate::commands) fn of_url(url: &str, property: &str) -> String {
-    of_source("urn:example:thing", &Source { url, property, has_login: false }, None)
+    of_source("urn:example:thing", &Source { url, property, has_login: false, cipher: None }, None)
 }
 
 /// A description as it is, with a mapping for all that it lets follow and that names none.
@@ -92,7 +97,8 @@ mod tests {
     #[test]
     fn a_url_is_enough_for_a_description_that_the_chain_takes() {
         let mapping = B256::repeat_byte(7);
-        let source = Source { url: "mqtt://broker.example/plant/cellar", property: "state", has_login: false };
+        let source =
+            Source { url: "mqtt://broker.example/plant/cellar", property: "state", has_login: false, cipher: None };
         let description = of_source(ID, &source, Some(mapping));
         check_description(ID, description.as_bytes()).unwrap();
         let thing = Thing::parse(description.as_bytes()).unwrap();
