@@ -14,7 +14,7 @@ mod stream;
 
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Answer, Exchange, Reach},
+    exchange::{Exchange, Reach, Response},
     limits,
     policy::Admitted,
     subscription::{
@@ -55,7 +55,7 @@ const PERSISTENT: u8 = 2;
 ///
 /// # Errors
 /// [`Failure`] with the code that the chain is told.
-pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Answer, Failure> {
+pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
     let place = Place::of(admitted)?;
     let meter = Meter::new(limits::ANSWER_BYTES_MAX, limits::ANSWER_BYTES_MAX);
     let link = Link::open(reach, admitted, exchange, &place, meter.clone()).await?;
@@ -98,7 +98,7 @@ pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Excha
     };
     let Some(mut replies) = replies else {
         confirmed.await?;
-        return Ok(Answer { content_type: None, body: Bytes::new(), is_retained: false });
+        return Ok(Response { content_type: None, body: Bytes::new(), is_retained: false });
     };
     let replied = async {
         loop {
@@ -106,7 +106,7 @@ pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Excha
             meter.release(delivery.data.len());
             if delivery.properties.correlation_id().as_ref() == Some(&key) {
                 let content_type = content_type(&delivery);
-                return Ok(Answer { content_type, body: delivery.data.into(), is_retained: false });
+                return Ok(Response { content_type, body: delivery.data.into(), is_retained: false });
             }
         }
     };

@@ -3,7 +3,7 @@ use crate::{
     Input, Operation, Thing, amqp, coap,
     config::GatewayConfig,
     error::{Failure, FailureCode, GatewayError},
-    exchange::{Answer, Exchange, Reach},
+    exchange::{Exchange, Reach, Response},
     http,
     ipfs::{self, Content},
     mqtt,
@@ -61,9 +61,9 @@ impl Bindings {
         affordance: &str,
         input: &Input,
         key: [u8; 32],
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Response, Failure> {
         let reach = &*self.reach;
-        let opener = Opener::of(reach.policy.config(), thing, operation, affordance, input)?;
+        let opener = Opener::of(&reach.policy.config().keys, thing, operation, affordance, input)?;
         let attempt = async {
             let (admitted, exchange) = reach.choose(thing, operation, affordance, input, key).await?;
             match admitted.target().scheme {
@@ -77,7 +77,7 @@ impl Bindings {
         let attempt = Box::pin(tokio::time::timeout(reach.policy.config().attempt_timeout, attempt));
         let answer = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
         let Some(opener) = opener else { return Ok(answer) };
-        Ok(Answer { body: opener.open(&answer.body)?, content_type: None, ..answer })
+        Ok(Response { body: opener.open(&answer.body)?, content_type: None, ..answer })
     }
 
     /// Fetches bytes of a file by its content identifier (binary or text; length 0: to its end) from the operator's gateways of
@@ -132,7 +132,7 @@ impl Bindings {
         // Where a name leads changes, so that is looked at with every connection.
         let list = async |target| self.reach.policy.list(&target);
         self.reach.choose_by(thing, operation, affordance, (&Input::default(), [0; 32]), list).await?;
-        let opener = Opener::of(self.reach.policy.config(), thing, operation, affordance, &Input::default())?;
+        let opener = Opener::of(&self.reach.policy.config().keys, thing, operation, affordance, &Input::default())?;
         let (reach, thing, affordance) = (self.reach.clone(), thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
         Ok(Subscription::start(move |mut line| {

@@ -8,7 +8,7 @@ mod socket;
 
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Answer, Exchange},
+    exchange::{Exchange, Response},
     limits,
     policy::Admitted,
     thing::Operation,
@@ -28,7 +28,7 @@ const BLOCKS_MAX: usize = limits::ANSWER_BYTES_MAX / 64;
 ///
 /// # Errors
 /// [`Failure`] with the code that the chain is told.
-pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<Answer, Failure> {
+pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
     let method = method(exchange)?;
     let mut socket = Socket::connect(admitted.address()).await?;
     let mut template = request(admitted.target(), method)?;
@@ -101,7 +101,7 @@ async fn receive_body(
     template: &Packet,
     first: Packet,
     bytes_max: usize,
-) -> Result<Answer, Failure> {
+) -> Result<Response, Failure> {
     check_code(&first)?;
     let content_type = answer_content_type(&first);
     let tag = first.get_first_option(CoapOption::ETag).cloned();
@@ -138,7 +138,7 @@ async fn receive_body(
     if body.len() > bytes_max {
         return Err(Failure::too_large_for(bytes_max));
     }
-    Ok(Answer { content_type, body: body.into(), is_retained: false })
+    Ok(Response { content_type, body: body.into(), is_retained: false })
 }
 
 fn check_code(response: &Packet) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ const KEY_MEMBER: &str = "idempotencyKey";
 
 /// What came back from a thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct Response {
     /// Its media type, if the protocol says one.
     pub content_type: Option<String>,
     /// Its bytes, at most [`crate::limits::ANSWER_BYTES_MAX`].

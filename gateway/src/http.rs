@@ -7,7 +7,7 @@ mod long_poll;
 use crate::{
     config::{Credential, Secret},
     error::{Failure, FailureCode, innermost},
-    exchange::{Answer, Exchange, Reach},
+    exchange::{Exchange, Reach, Response},
     limits,
     policy::{Admitted, Policy, no_credential},
     subscription::Line,
@@ -34,7 +34,7 @@ use url::form_urlencoded;
 ///
 /// # Errors
 /// [`Failure`] with the code that the chain is told.
-pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Answer, Failure> {
+pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
     let request = request(&reach.policy, admitted, exchange)?;
     let (reader, writer) = tokio::io::split(wire::connect(reach, admitted).await?);
     let counted = tokio::io::join(reader.take(limits::HTTP_BYTES_MAX), writer);
@@ -59,7 +59,7 @@ pub(crate) async fn follow(
     long_poll::follow(exchange, || perform(reach, admitted, exchange), line).await
 }
 
-async fn ask(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Answer, Failure> {
+async fn ask(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Response, Failure> {
     let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
     refuse(response.status())?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -68,7 +68,7 @@ async fn ask(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>
         Ok(error) => failure(&error),
         Err(_) => Failure::too_large(),
     })?;
-    Ok(Answer { content_type, body: body.to_bytes(), is_retained: false })
+    Ok(Response { content_type, body: body.to_bytes(), is_retained: false })
 }
 
 fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Request<Full<Bytes>>, Failure> {

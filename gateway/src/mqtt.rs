@@ -11,7 +11,7 @@ mod route;
 
 use crate::{
     error::Failure,
-    exchange::{Answer, Exchange, Reach},
+    exchange::{Exchange, Reach, Response},
     limits,
     policy::{Admitted, Policy},
     subscription::Line,
@@ -32,7 +32,7 @@ const SESSION_WAS_LOST: &str =
 ///
 /// # Errors
 /// [`Failure`] with the code that the chain is told.
-pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Answer, Failure> {
+pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
     let topic = topic(admitted)?;
     let response_topic = response_topic(&reach.policy, admitted, exchange)?;
     let greeting = Greeting {
@@ -51,7 +51,7 @@ pub(crate) async fn perform(reach: &Reach, admitted: &Admitted, exchange: &Excha
     answer
 }
 
-async fn read(connection: &mut Connection, topic: &str) -> Result<Answer, Failure> {
+async fn read(connection: &mut Connection, topic: &str) -> Result<Response, Failure> {
     connection.subscribe(topic).await?;
     loop {
         match connection.next().await? {
@@ -68,7 +68,7 @@ async fn command(
     exchange: &Exchange,
     topic: String,
     response_topic: Option<String>,
-) -> Result<Answer, Failure> {
+) -> Result<Response, Failure> {
     if let Some(topic) = &response_topic {
         connection.subscribe(topic).await?;
         loop {
@@ -131,7 +131,7 @@ pub(crate) async fn follow(
     session: &str,
     line: &mut Line,
 ) -> Result<Infallible, Failure> {
-    let mut route = Route::new(&reach.policy, admitted.target(), exchange.form.filter.clone())?;
+    let route = Route::new(&reach.policy, admitted.target(), exchange.form.filter.clone(), line)?;
     let greeting = Greeting {
         client_id: route.session(session),
         login: reach.policy.login(admitted.target(), &exchange.form.security)?,
@@ -185,11 +185,11 @@ fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> 
     Ok(Some(topic.to_owned()))
 }
 
-fn answer(post: Post) -> Result<Answer, Failure> {
+fn answer(post: Post) -> Result<Response, Failure> {
     if post.payload.len() > limits::ANSWER_BYTES_MAX {
         return Err(Failure::too_large());
     }
-    Ok(Answer { content_type: post.content_type, body: post.payload, is_retained: post.retain })
+    Ok(Response { content_type: post.content_type, body: post.payload, is_retained: post.retain })
 }
 
 #[cfg(test)]

@@ -13,7 +13,10 @@ mod payload;
 #[cfg(test)]
 mod tests;
 
-use crate::error::Failure;
+use crate::{
+    error::Failure,
+    limits::{ANSWER_BYTES_MAX, NAME_BYTES_MAX},
+};
 use payload::{Metric, Payload};
 use pervade_chainspec::params::PAYLOAD_BYTES_MAX;
 use prost::Message;
@@ -48,7 +51,7 @@ pub(crate) enum Event {
     /// Who has this data topic is offline.
     Death { topic: String },
     /// A birth is missing: this is to be published.
-    Rebirth { topic: String, payload: Vec<u8> },
+    Rebirth { topic: String, payload: Vec<u8>, is_repeated: bool },
 }
 
 /// A topic taken apart. Those of the edge node itself have an empty device.
@@ -103,10 +106,13 @@ struct Node {
     /// By device.
     births: BTreeMap<String, Birth>,
     asked: Option<Instant>,
+    owes_birth: bool,
 }
 
 #[derive(Default)]
 struct Birth {
+    /// Its aliases may have changed. It is kept so that the device can still die with its edge node.
+    is_outdated: bool,
     names: BTreeMap<u64, String>,
     /// Type and properties, among which the unit is.
     metrics: BTreeMap<String, (Option<u32>, Option<Vec<u8>>)>,
@@ -132,10 +138,24 @@ impl Host {
         topics
     }
 
-    /// Edge nodes report changes only: one that is known by name is asked for all its values at once.
-    pub(crate) fn begin(&mut self, now: Instant) -> Option<Event> {
-        let followed = self.followed.clone();
-        self.ask(Topic::parse(&followed).filter(|topic| topic.group != "+" && topic.node != "+")?, now)
+    /// A new connection begins. Edge nodes report changes only: those that are known are asked for all their values at once.
+    pub(crate) fn begin(&mut self, now: Instant) -> Vec<Event> {
+        let mut known = vec![self.followed.clone()];
+        for (topic, node) in self.nodes.iter_mut() {
+            node.births.values_mut().for_each(|birth| birth.is_outdated = true);
+            node.asked = None;
+            known.extend((!node.births.is_empty()).then(|| topic.clone()));
+        }
+        let named = known
+            .iter()
+            .filter_map(|topic| Topic::parse(topic))
+            .filter(|topic| topic.group != "+" && topic.node != "+");
+        named.filter_map(|topic| self.ask(topic, now)).collect()
+    }
+
+    /// Whether this is the data topic that it follows.
+    pub(crate) fn follows(&self, topic: &str) -> bool {
+        self.followed == topic
     }
 
     /// Takes a message as it came.
@@ -143,34 +163,44 @@ impl Host {
     /// # Errors
     /// It is none of Sparkplug B, or too large.
     pub(crate) fn take(&mut self, name: &str, payload: &[u8], now: Instant) -> Result<Vec<Event>, Failure> {
+        if name.len() > NAME_BYTES_MAX {
+            return Err(Failure::malformed(format!("a topic has more than {NAME_BYTES_MAX} bytes")));
+        }
         let Some(topic) = Topic::parse(name) else { return Ok(Vec::new()) };
         let malformed = |error| Failure::malformed(format!("{name}: no payload of Sparkplug B: {error}"));
-        let mut message = Payload::decode(payload).map_err(malformed)?;
+        let mut message = Payload::read(payload, ANSWER_BYTES_MAX).map_err(malformed)?;
         let key = topic.edge_node().of("CMD");
         match topic.kind {
             "NBIRTH" | "DBIRTH" => {
-                let birth = Birth::of(&message, payload.len().saturating_add(name.len()));
-                self.forget(&key, topic.device);
+                let birth = Birth::of(&message, message.encoded_len().saturating_add(name.len()));
                 self.bytes = self.bytes.saturating_add(birth.bytes);
                 if let Some(node) = self.nodes.get_or_insert(key, Node::default) {
-                    node.session = if topic.device.is_empty() { message.session() } else { node.session };
-                    node.births.insert(topic.device.to_owned(), birth);
+                    if topic.device.is_empty() {
+                        (node.session, node.owes_birth) = (message.session(), false);
+                        node.births.values_mut().for_each(|birth| birth.is_outdated = true);
+                    }
+                    let before = node.births.insert(topic.device.to_owned(), birth);
+                    self.bytes = self.bytes.saturating_sub(before.map_or(0, |birth| birth.bytes));
                 }
                 self.make_room();
                 Ok(data(topic, message))
             }
             "NDATA" | "DDATA" => {
                 let birth = self.nodes.get(&key).and_then(|node| node.births.get(topic.device));
-                match birth.map(|birth| birth.complete(&mut message)).transpose()? {
+                match birth.filter(|birth| !birth.is_outdated).map(|birth| birth.complete(&mut message)).transpose()? {
                     Some(true) => Ok(data(topic, message)),
                     // The birth has the values, too.
                     _ => Ok(self.ask(topic, now).into_iter().collect()),
                 }
             }
             "NDEATH" | "DDEATH" => {
-                // The broker may deliver a death after the next birth.
+                // The broker may deliver a death after the next birth. Numbers go round at 256; pysparkplug says goodbye with its next one.
                 let session = self.nodes.get(&key).and_then(|node| node.session);
-                if message.session().zip(session).is_some_and(|(of_death, of_birth)| of_death != of_birth) {
+                if message
+                    .session()
+                    .zip(session)
+                    .is_some_and(|(of_death, of_birth)| (1..128).contains(&(of_birth.wrapping_sub(of_death) % 256)))
+                {
                     return Ok(Vec::new());
                 }
                 let mut dead = self.forget(&key, topic.device);
@@ -210,11 +240,12 @@ impl Host {
             return None;
         }
         node.asked = Some(now);
+        let is_repeated = std::mem::replace(&mut node.owes_birth, true);
         self.make_room();
         let timestamp = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
         let (name, datatype) = (Some(REBIRTH.to_owned()), Some(BOOLEAN));
         let metrics = vec![Metric { name, timestamp, datatype, boolean_value: Some(true), ..Metric::default() }];
-        Some(Event::Rebirth { topic, payload: Payload { timestamp, metrics }.encode_to_vec() })
+        Some(Event::Rebirth { topic, payload: Payload { timestamp, metrics }.encode_to_vec(), is_repeated })
     }
 }
 

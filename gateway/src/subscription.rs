@@ -9,7 +9,13 @@
 //!
 //! A lost connection is reported once and built anew, with pauses that grow and vary. What was delivered over the old one
 //! and not accepted comes again: whoever follows a thing sees every message at least once.
-use crate::{error::Failure, filter::Variables, limits, telegram::Opener};
+use crate::{
+    error::{Failure, FailureCode},
+    filter::Variables,
+    limits,
+    sparkplug::Host,
+    telegram::Opener,
+};
 use bytes::Bytes;
 use futures_util::Stream;
 use rand::Rng;
@@ -112,7 +118,8 @@ impl Subscription {
     {
         let (sender, messages) = mpsc::channel(limits::UNSETTLED_MAX);
         let task = tokio::spawn(async move {
-            let mut line = Line { messages: sender, established: false, had_session: false, loss: None };
+            let mut line =
+                Line { messages: sender, established: false, had_session: false, sparkplug: None, loss: None };
             let mut pause = limits::RECONNECT_PAUSE_MIN;
             loop {
                 line.established = false;
@@ -138,7 +145,7 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match (self.messages.poll_recv(context), &self.opener) {
-            (Poll::Ready(Some(Ok(message))), Some(opener)) => Poll::Ready(Some(opener.open_message(message))),
+            (Poll::Ready(Some(Ok(message))), Some(opener)) => Poll::Ready(Some(open(opener, message))),
             (other, _) => other,
         }
     }
@@ -147,6 +154,20 @@ impl Stream for Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+/// The message with its plain telegram.
+///
+/// # Errors
+/// One that [`Failure::is_unopened`]. The message is acknowledged: it would come again for ever.
+fn open(opener: &Opener, message: Message) -> Result<Message, Failure> {
+    match opener.open(&message.body) {
+        Ok(body) => Ok(Message { body, content_type: None, ..message }),
+        Err(failure) => {
+            message.receipt.accept();
+            Err(Failure { code: FailureCode::NotAllowed, transient: true, ..failure })
+        }
     }
 }
 
@@ -162,6 +183,8 @@ pub(crate) struct Line {
     pub(crate) established: bool,
     /// A broker was to keep messages since an earlier connection.
     pub(crate) had_session: bool,
+    /// What earlier connections have learnt of edge nodes.
+    pub(crate) sparkplug: Option<Host>,
     /// For the next message.
     pub(crate) loss: Option<&'static str>,
 }

@@ -338,6 +338,40 @@ pub(crate) fn percent_decoded(text: &str) -> Vec<u8> {
     decoded
 }
 
+/// Whether a path is of a pattern: `*` stands for any text within a segment, `**` at the end for any text.
+pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
+    if let Some(start) = pattern.strip_suffix("**") {
+        let depth = start.matches('/').count();
+        let cut = path.match_indices('/').nth(depth.saturating_sub(1)).map(|(place, _)| place.saturating_add(1));
+        return match cut {
+            Some(cut) if start.ends_with('/') => path.get(..cut).is_some_and(|head| path_matches(start, head)),
+            _ => path.starts_with(start),
+        };
+    }
+    let (mut patterns, mut segments) = (pattern.split('/'), path.split('/'));
+    loop {
+        match (patterns.next(), segments.next()) {
+            (None, None) => return true,
+            (Some(pattern), Some(segment)) if segment_matches(pattern, segment) => {}
+            _ => return false,
+        }
+    }
+}
+
+fn segment_matches(pattern: &str, segment: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == segment };
+    let Some(mut left) = segment.strip_prefix(first) else { return false };
+    let mut parts = rest.split('*').peekable();
+    while let Some(part) = parts.next() {
+        if parts.peek().is_none() {
+            return left.ends_with(part);
+        }
+        let Some(place) = left.find(part) else { return false };
+        left = left.get(place.saturating_add(part.len())..).unwrap_or_default();
+    }
+    true
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -19,12 +19,10 @@ pub(crate) use keys::{KeyFile, KeysText};
 
 use crate::{
     Input, Operation, Thing,
-    config::GatewayConfig,
     error::{Failure, FailureCode},
-    subscription::Message,
     target::Target,
 };
-use alloy_primitives::{B256, hex};
+use alloy_primitives::hex;
 use bytes::Bytes;
 use keys::MeterKeys;
 use serde::Deserialize;
@@ -38,15 +36,6 @@ pub const CIPHER_TERM: &str = "pervade:cipher";
 enum Cipher {
     Wmbus,
     Dlms,
-}
-
-/// Where a description comes from. It decides which keys the thing may use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
-    /// The chain, where the thing has this name.
-    Chain(B256),
-    /// The gateway's operator, who has the keys anyway.
-    Operator,
 }
 
 /// Why a telegram is not opened. Holds no key and nothing that was deciphered.
@@ -78,7 +67,7 @@ impl Opener {
     /// # Errors
     /// Malformed for an unknown cipher; not allowed if no key file serves this thing.
     pub(crate) fn of(
-        config: &GatewayConfig,
+        keys: &[Arc<KeyFile>],
         thing: &Thing,
         operation: Operation,
         affordance: &str,
@@ -89,7 +78,7 @@ impl Opener {
         };
         let cipher = Cipher::deserialize(term)
             .map_err(|_| Failure::malformed(format!("{CIPHER_TERM} must be \"wmbus\" or \"dlms\"")))?;
-        let mut files: Vec<_> = config.keys.iter().filter(|file| file.serves(cipher, thing)).cloned().collect();
+        let mut files: Vec<_> = keys.iter().filter(|file| file.serves(cipher, thing)).cloned().collect();
         if files.is_empty() {
             return Err(Failure::not_allowed(format!(
                 "no [[keys]] for {term} has the account that registered this thing in registered_by"
@@ -116,20 +105,6 @@ impl Opener {
             let code = if matches!(why, Unopened::NoKey(_)) { FailureCode::NotAllowed } else { FailureCode::Malformed };
             Failure::new(code, format!("a telegram is refused: {why}"))
         })
-    }
-
-    /// The message with its plain telegram.
-    ///
-    /// # Errors
-    /// One that [`Failure::is_unopened`]. The message is acknowledged: it would come again for ever.
-    pub(crate) fn open_message(&self, message: Message) -> Result<Message, Failure> {
-        match self.open(&message.body) {
-            Ok(body) => Ok(Message { body, content_type: None, ..message }),
-            Err(failure) => {
-                message.receipt.accept();
-                Err(Failure { code: FailureCode::NotAllowed, transient: true, ..failure })
-            }
-        }
     }
 
     fn plain(&self, body: &[u8]) -> Result<Vec<u8>, Unopened> {

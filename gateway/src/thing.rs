@@ -6,7 +6,7 @@ mod input;
 
 pub use input::Input;
 
-use crate::{error::Failure, filter::TopicFilter, limits, telegram::Origin};
+use crate::{error::Failure, filter::TopicFilter, limits};
 use alloy_primitives::B256;
 use serde_json::{Map, Value};
 
@@ -111,6 +111,15 @@ pub const MAPPING_TERM: &str = "pervade:mapping";
 
 /// `false`: gateways leave what this affordance sends by itself alone. Some things do not stand being observed.
 const FOLLOW_TERM: &str = "pervade:follow";
+
+/// Where a description comes from. It decides which keys the thing may use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// The chain, where the thing has this name.
+    Chain(B256),
+    /// The gateway's operator, who has the keys anyway.
+    Operator,
+}
 
 /// A Thing Description.
 #[derive(Debug, Clone)]

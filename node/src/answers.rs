@@ -17,7 +17,7 @@ use pervade_evm_ext::{
     governance,
     things::{self, RequestRecord},
 };
-use pervade_gateway::service::Word;
+use pervade_gateway::service::AnswerMessage;
 use pervade_p2p::{Lane, NetworkEvent, NetworkHandle, Topic, Verdict};
 use pervade_rpc::AnswerBoard;
 use pervade_storage::Storage;
@@ -48,21 +48,21 @@ pub struct Answers {
 #[derive(Default)]
 struct Kept {
     /// The latest answer of each gateway, by request.
-    answers: BTreeMap<U256, BTreeMap<Address, Word>>,
+    answers: BTreeMap<U256, BTreeMap<Address, AnswerMessage>>,
     bytes: usize,
     early: Early,
 }
 
 impl Kept {
     /// Keeps an answer; `false` if this or a later one of the gateway is known.
-    fn put(&mut self, gateway: Address, word: Word) -> bool {
-        let of_request = self.answers.entry(word.request).or_default();
-        let stamp = |word: &Word| (word.attempt, word.observed_at_ms);
-        if of_request.get(&gateway).is_some_and(|known| stamp(known) >= stamp(&word)) {
+    fn put(&mut self, gateway: Address, answer: AnswerMessage) -> bool {
+        let of_request = self.answers.entry(answer.request).or_default();
+        let stamp = |answer: &AnswerMessage| (answer.attempt, answer.observed_at_ms);
+        if of_request.get(&gateway).is_some_and(|known| stamp(known) >= stamp(&answer)) {
             return false;
         }
-        self.bytes += size(&word);
-        if let Some(before) = of_request.insert(gateway, word) {
+        self.bytes += size(&answer);
+        if let Some(before) = of_request.insert(gateway, answer) {
             self.bytes -= size(&before);
         }
         while self.bytes > KEPT_BYTES_MAX
@@ -74,8 +74,8 @@ impl Kept {
     }
 }
 
-fn size(word: &Word) -> usize {
-    word.result.len() + ANSWER_OVERHEAD_BYTES
+fn size(answer: &AnswerMessage) -> usize {
+    answer.result.len() + ANSWER_OVERHEAD_BYTES
 }
 
 /// What an answer is, by the state after the newest block.
@@ -116,17 +116,17 @@ impl Answers {
     }
 
     fn hear(&self, message: &[u8]) -> Verdict {
-        let Some(word) = Word::decode(message) else { return Verdict::Reject };
-        match self.judge(&word) {
+        let Some(answer) = AnswerMessage::decode(message) else { return Verdict::Reject };
+        match self.judge(&answer) {
             Judged::Of(gateway) => {
-                if !self.kept.lock().put(gateway, word) {
+                if !self.kept.lock().put(gateway, answer) {
                     return Verdict::Ignore;
                 }
                 self.news.notify_one();
                 Verdict::Accept
             }
             Judged::Early => {
-                self.keep_early(word);
+                self.keep_early(answer);
                 Verdict::Ignore
             }
             Judged::Late | Judged::Worthless | Judged::Unknown => Verdict::Ignore,
@@ -146,15 +146,15 @@ impl Answers {
         block_ms.max(unix_ms())
     }
 
-    fn judge(&self, word: &Word) -> Judged {
-        if !word.may_count(self.now_ms()) {
+    fn judge(&self, answer: &AnswerMessage) -> Judged {
+        if !answer.may_count(self.now_ms()) {
             return Judged::Worthless;
         }
-        match self.request(word.request) {
+        match self.request(answer.request) {
             Ok(Some(request)) if !OPEN.contains(&request.status) => Judged::Late,
             Ok(Some(request)) => {
-                let gateway = word.signer(self.spec.chain_id()).filter(|one| request.gateways.contains(one));
-                let is_possible = word.attempt <= u32::from(request.max_attempts);
+                let gateway = answer.signer(self.spec.chain_id()).filter(|one| request.gateways.contains(one));
+                let is_possible = answer.attempt <= u32::from(request.max_attempts);
                 gateway.filter(|_| is_possible).map_or(Judged::Forged, Judged::Of)
             }
             Ok(None) => Judged::Early,
@@ -162,12 +162,12 @@ impl Answers {
         }
     }
 
-    fn keep_early(&self, word: Word) {
-        let Some(signer) = word.signer(self.spec.chain_id()) else { return };
+    fn keep_early(&self, answer: AnswerMessage) {
+        let Some(signer) = answer.signer(self.spec.chain_id()) else { return };
         let view = self.storage.latest_view();
         let number = view.number();
         match governance::gateways(&self.spec, view, number) {
-            Ok(gateways) => self.kept.lock().early.put(signer, &gateways, word),
+            Ok(gateways) => self.kept.lock().early.put(signer, &gateways, answer),
             Err(error) => tracing::debug!(%error, "an early answer is not kept"),
         }
     }
@@ -175,12 +175,12 @@ impl Answers {
     /// Judges again what was early.
     fn promote_early(&self) {
         let early = self.kept.lock().early.take();
-        for word in early {
-            match self.judge(&word) {
+        for answer in early {
+            match self.judge(&answer) {
                 Judged::Of(gateway) => {
-                    self.kept.lock().put(gateway, word);
+                    self.kept.lock().put(gateway, answer);
                 }
-                Judged::Early => self.keep_early(word),
+                Judged::Early => self.keep_early(answer),
                 Judged::Late | Judged::Forged | Judged::Worthless | Judged::Unknown => {}
             }
         }
@@ -189,10 +189,10 @@ impl Answers {
 
 impl AnswerBoard for Answers {
     fn submit(&self, message: Bytes) -> Result<(), &'static str> {
-        let word = Word::decode(&message).ok_or("this is no answer of a gateway")?;
-        match self.judge(&word) {
+        let answer = AnswerMessage::decode(&message).ok_or("this is no answer of a gateway")?;
+        match self.judge(&answer) {
             Judged::Of(gateway) => {
-                if self.kept.lock().put(gateway, word) {
+                if self.kept.lock().put(gateway, answer) {
                     self.news.notify_one();
                 }
                 // Said again on purpose: whoever came late has not heard it. A full queue is made good by the next time.
@@ -216,7 +216,7 @@ impl AnswerBoard for Answers {
         self.promote_early();
         let kept = self.kept.lock();
         let found = requests.iter().filter_map(|id| kept.answers.get(id));
-        Ok(found.flat_map(BTreeMap::values).map(Word::encode).collect())
+        Ok(found.flat_map(BTreeMap::values).map(AnswerMessage::encode).collect())
     }
 }
 
@@ -224,8 +224,8 @@ impl AnswerBoard for Answers {
 mod tests {
     use super::*;
 
-    pub(super) fn word(request: u64, attempt: u32, bytes: usize) -> Word {
-        Word {
+    pub(super) fn answer(request: u64, attempt: u32, bytes: usize) -> AnswerMessage {
+        AnswerMessage {
             request: U256::from(request),
             attempt,
             code: 0,
@@ -238,11 +238,11 @@ mod tests {
     #[test]
     fn a_gateways_latest_answer_counts_and_a_repeated_one_is_no_news() {
         let (mut kept, gateway) = (Kept::default(), Address::repeat_byte(1));
-        assert!(kept.put(gateway, word(1, 1, 10)));
-        assert!(!kept.put(gateway, word(1, 1, 10)));
-        assert!(kept.put(gateway, word(1, 2, 20)));
-        assert!(!kept.put(gateway, word(1, 1, 10)), "an older one does not come back");
-        assert!(kept.put(Address::repeat_byte(2), word(1, 1, 10)));
+        assert!(kept.put(gateway, answer(1, 1, 10)));
+        assert!(!kept.put(gateway, answer(1, 1, 10)));
+        assert!(kept.put(gateway, answer(1, 2, 20)));
+        assert!(!kept.put(gateway, answer(1, 1, 10)), "an older one does not come back");
+        assert!(kept.put(Address::repeat_byte(2), answer(1, 1, 10)));
         assert_eq!(kept.answers[&U256::from(1)].len(), 2);
         assert_eq!(kept.bytes, 30 + 2 * ANSWER_OVERHEAD_BYTES);
     }
@@ -253,10 +253,10 @@ mod tests {
         let bytes = (24 << 10) - ANSWER_OVERHEAD_BYTES;
         let fit = (KEPT_BYTES_MAX / (24 << 10)) as u64;
         for request in 0..fit {
-            assert!(kept.put(gateway, word(request, 1, bytes)));
+            assert!(kept.put(gateway, answer(request, 1, bytes)));
         }
         assert_eq!(kept.answers.len() as u64, fit, "all are kept at the limit");
-        assert!(kept.put(gateway, word(fit, 1, bytes)));
+        assert!(kept.put(gateway, answer(fit, 1, bytes)));
         assert_eq!(kept.answers.len() as u64, fit);
         assert!(!kept.answers.contains_key(&U256::ZERO));
         assert!(kept.bytes <= KEPT_BYTES_MAX);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     error::Failure,
-    exchange::{Answer, Exchange},
+    exchange::{Exchange, Response},
     limits,
     policy::Admitted,
     subscription::{Delivery, Line, Message, Window},
@@ -44,7 +44,7 @@ pub(crate) async fn follow(admitted: &Admitted, exchange: &Exchange, line: &mut 
     // Of what is out, by number: what to acknowledge, if the thing waits for it.
     let mut out: BTreeMap<u64, Option<Packet>> = BTreeMap::new();
     let mut next_number = 0_u64;
-    let mut waiting: Option<(Answer, Option<Packet>, Delivery)> = None;
+    let mut waiting: Option<(Response, Option<Packet>, Delivery)> = None;
     loop {
         tokio::select! {
             state = observation.next(), if waiting.is_none() && !window.is_full() => {
@@ -93,7 +93,7 @@ struct Observation {
     registration: Option<Registration>,
     renewal: Instant,
     last: Option<(u32, Instant)>,
-    last_body: Option<Answer>,
+    last_body: Option<Response>,
     /// Message ids of notifications that were seen, and whether they are acknowledged.
     seen: VecDeque<(u16, bool)>,
     /// A notification whose later blocks are still to be fetched.
@@ -119,7 +119,7 @@ impl Observation {
     }
 
     /// The next state or event, and what to acknowledge for it. May be cancelled: a notification that was begun is gone on with.
-    async fn next(&mut self) -> Result<(Answer, Option<Packet>), Failure> {
+    async fn next(&mut self) -> Result<(Response, Option<Packet>), Failure> {
         loop {
             if let Some(packet) = self.begun.clone() {
                 let fetched = receive_body(&mut self.socket, &self.template, packet.clone(), limits::UPLINK_BYTES_MAX);

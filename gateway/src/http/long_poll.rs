@@ -2,7 +2,7 @@
 //! two requests.
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Answer, Exchange},
+    exchange::{Exchange, Response},
     limits,
     subscription::{Line, Window},
 };
@@ -19,7 +19,7 @@ const IDLE_PERIOD_MIN: Duration = Duration::from_secs(1);
 /// Asks again and again, until that fails.
 pub(super) async fn follow<F>(exchange: &Exchange, ask: impl Fn() -> F, line: &mut Line) -> Result<Infallible, Failure>
 where
-    F: Future<Output = Result<Answer, Failure>>,
+    F: Future<Output = Result<Response, Failure>>,
 {
     let (outlet, mut window, mut last) = (line.outlet(), Window::new(), None);
     loop {
@@ -35,7 +35,7 @@ where
         line.established = true;
         // A form that does not say `longpoll` may be that of a server which always answers at once.
         let is_polled = exchange.form.subprotocol.is_none() && asked.elapsed() < IDLE_PERIOD_MIN;
-        let is_repeated = |answer: &Answer| is_polled && last.as_ref() == Some(&answer.body);
+        let is_repeated = |answer: &Response| is_polled && last.as_ref() == Some(&answer.body);
         let Some(answer) = answer.filter(|answer| !answer.body.is_empty() && !is_repeated(answer)) else {
             sleep_until(asked + IDLE_PERIOD_MIN).await;
             continue;

@@ -21,11 +21,7 @@ const QUEUE_WAS_FULL: &str = "the broker had queued 1,000 messages, the usual li
     see that max_queued_messages is higher";
 
 /// Hands messages over until the connection fails. It has subscribed, and the broker has not confirmed that yet.
-pub(super) async fn run(
-    mut connection: Connection,
-    mut route: Route<'_>,
-    line: &mut Line,
-) -> Result<Infallible, Failure> {
+pub(super) async fn run(mut connection: Connection, route: Route<'_>, line: &mut Line) -> Result<Infallible, Failure> {
     let outlet = line.outlet();
     let mut window = Window::new();
     let mut unsettled = Unsettled::default();
@@ -46,7 +42,7 @@ pub(super) async fn run(
                             queued = queued.saturating_add(1);
                             line.loss = line.loss.or((queued == USUAL_QUEUE_LENGTH).then_some(QUEUE_WAS_FULL));
                         }
-                        waiting = take(&mut connection, &mut route, post, line).await?;
+                        waiting = take(&mut connection, &route, post, line).await?;
                     }
                     // It would come again for ever, and the chain cannot take it.
                     Incoming::TooLarge { id } => {
@@ -92,9 +88,9 @@ pub(super) async fn run(
 /// The messages that come of one from the broker. If there are none, it is acknowledged at once.
 async fn take(
     connection: &mut Connection,
-    route: &mut Route<'_>,
+    route: &Route<'_>,
     post: Post,
-    line: &Line,
+    line: &mut Line,
 ) -> Result<VecDeque<(Routed, u16)>, Failure> {
     let (id, mut messages) = (post.id, VecDeque::new());
     for routed in route.take(connection, post, line).await? {

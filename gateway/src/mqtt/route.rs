@@ -30,7 +30,7 @@ pub(super) struct Route<'a> {
     filter: TopicFilter,
     /// As they are subscribed to.
     topics: Vec<String>,
-    sparkplug: Option<Host>,
+    is_sparkplug: bool,
 }
 
 impl<'a> Route<'a> {
@@ -38,12 +38,17 @@ impl<'a> Route<'a> {
     ///
     /// # Errors
     /// The operator does not allow all of its topics.
-    pub(super) fn new(policy: &'a Policy, target: &'a Target, filter: Option<TopicFilter>) -> Result<Self, Failure> {
+    pub(super) fn new(
+        policy: &'a Policy,
+        target: &'a Target,
+        filter: Option<TopicFilter>,
+        line: &mut Line,
+    ) -> Result<Self, Failure> {
         let topic = target.names()?.join("/");
         let filter = filter.map_or_else(|| TopicFilter::parse(&topic), Ok)?;
-        let sparkplug = Host::new(&topic);
-        let topics = sparkplug.iter().flat_map(Host::topics).chain([topic]).collect();
-        let route = Self { policy, target, filter, topics, sparkplug };
+        line.sparkplug = line.sparkplug.take().filter(|host| host.follows(&topic)).or_else(|| Host::new(&topic));
+        let topics = line.sparkplug.iter().flat_map(Host::topics).chain([topic]).collect();
+        let route = Self { policy, target, filter, topics, is_sparkplug: line.sparkplug.is_some() };
         route.topics.iter().try_for_each(|topic| route.allow(topic))?;
         Ok(route)
     }
@@ -55,7 +60,7 @@ impl<'a> Route<'a> {
     }
 
     fn is_one_topic(&self) -> bool {
-        self.sparkplug.is_none() && self.filter.levels().all(|level| level.is_some())
+        !self.is_sparkplug && self.filter.levels().all(|level| level.is_some())
     }
 
     /// The name of its session. A message does not tell which filter brought it, so an old one could not be ended: other filters
@@ -69,15 +74,15 @@ impl<'a> Route<'a> {
 
     /// Births are larger than other messages.
     pub(super) fn payload_bytes_max(&self) -> usize {
-        if self.sparkplug.is_some() { limits::ANSWER_BYTES_MAX } else { limits::UPLINK_BYTES_MAX }
+        if self.is_sparkplug { limits::ANSWER_BYTES_MAX } else { limits::UPLINK_BYTES_MAX }
     }
 
-    pub(super) async fn subscribe(&mut self, connection: &mut Connection, line: &Line) -> Result<(), Failure> {
+    pub(super) async fn subscribe(&self, connection: &mut Connection, line: &mut Line) -> Result<(), Failure> {
         for topic in &self.topics {
             connection.subscribe(topic).await?;
         }
-        let asked = self.sparkplug.as_mut().and_then(|host| host.begin(Instant::now()));
-        self.carry_out(connection, asked.into_iter().collect(), line).await.map(drop)
+        let asked = line.sparkplug.as_mut().map(|host| host.begin(Instant::now()));
+        self.carry_out(connection, asked.unwrap_or_default(), line).await.map(drop)
     }
 
     /// The messages of things in one from the broker.
@@ -85,15 +90,21 @@ impl<'a> Route<'a> {
     /// # Errors
     /// The connection fails.
     pub(super) async fn take(
-        &mut self,
+        &self,
         connection: &mut Connection,
         post: Post,
-        line: &Line,
+        line: &mut Line,
     ) -> Result<Vec<Routed>, Failure> {
-        if let Some(host) = &mut self.sparkplug {
+        let delivery = match (post.retain, post.dup) {
+            (true, _) => Delivery::Retained,
+            (false, true) => Delivery::Again,
+            (false, false) => Delivery::First,
+        };
+        if let Some(host) = &mut line.sparkplug {
             let events = host.take(&post.topic, &post.payload, Instant::now());
             let events = events.map_err(|failure| line.complain(failure)).unwrap_or_default();
-            return self.carry_out(connection, events, line).await;
+            let messages = self.carry_out(connection, events, line).await?;
+            return Ok(messages.into_iter().map(|routed| Routed { delivery, ..routed }).collect());
         }
         let Some(variables) = self.filter.read(&post.topic) else {
             if self.is_one_topic() {
@@ -101,11 +112,6 @@ impl<'a> Route<'a> {
                 connection.unsubscribe(&post.topic).await?;
             }
             return Ok(Vec::new());
-        };
-        let delivery = match (post.retain, post.dup) {
-            (true, _) => Delivery::Retained,
-            (false, true) => Delivery::Again,
-            (false, false) => Delivery::First,
         };
         Ok(vec![Routed { body: post.payload, content_type: post.content_type, delivery, variables, is_death: false }])
     }
@@ -121,7 +127,12 @@ impl<'a> Route<'a> {
             let (topic, routed) = match event {
                 Event::Data { topic, payload } => (topic, Routed { body: payload.into(), ..Routed::default() }),
                 Event::Death { topic } => (topic, Routed { is_death: true, ..Routed::default() }),
-                Event::Rebirth { topic, payload } => {
+                Event::Rebirth { topic, payload, is_repeated } => {
+                    if is_repeated {
+                        line.complain(Failure::malformed(format!(
+                            "data are dropped: no birth follows a rebirth request to {topic}; restart that edge node"
+                        )));
+                    }
                     match self.allow(&topic) {
                         Ok(()) => {
                             connection.announce(Post { topic, payload: payload.into(), ..Post::default() }).await?

@@ -1,22 +1,22 @@
-//! What the words of a request's gateways come to, by the rules that the chain checks a report by.
-use super::{chain::Agreement, word::Word};
+//! What the answers of a request's gateways come to, by the rules that the chain checks a report by.
+use super::{
+    answer::{AnswerMessage, NO_AGREEMENT},
+    chain::Agreement,
+};
 use alloy_primitives::{Address, B256, Bytes, I256, keccak256};
 use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
 use num_bigint::BigInt;
 use pervade_contracts::ISemantics;
 use std::collections::BTreeMap;
 
-/// Failure code: no group of gateways that say the same can exceed two thirds.
-pub(crate) const NO_AGREEMENT: u16 = 6;
-
-/// Words by who signed them, the latest of each.
-pub(crate) type Words = BTreeMap<Address, Word>;
+/// Answers by who signed them, the latest of each.
+pub(crate) type Answers = BTreeMap<Address, AnswerMessage>;
 
 /// Who reports and gets the relayer's part of the fee, and how many reports of the request have settled nothing.
 pub(crate) type Reporter = (Address, u32);
 
-/// A word with its gateway.
-type Spoken<'w> = (&'w Address, &'w Word);
+/// An answer with its gateway.
+type Spoken<'w> = (&'w Address, &'w AnswerMessage);
 
 /// A report that the chain will take.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,14 +29,14 @@ pub(crate) struct Settlement {
     pub(crate) proof: Bytes,
 }
 
-/// Where a request stands by the words that are known.
+/// Where a request stands by the answers that are known.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Words are missing.
+    /// Answers are missing.
     Open,
     /// They settle it.
     Settled(Settlement),
-    /// Whatever the silent gateways say, these words cannot be agreed upon.
+    /// Whatever the silent gateways say, these answers cannot be agreed upon.
     Impossible(Settlement),
 }
 
@@ -50,48 +50,48 @@ fn fewest(of: usize) -> usize {
     (1..=of).find(|count| suffice(*count, of)).unwrap_or(of)
 }
 
-/// As many of these words as a proof needs: a single one that the chain refuses spoils it. The reporter's own comes first, then
-/// the earliest, since no word is too early for the chain. After a report that settled nothing the others are drawn by lot.
-fn chosen<'w>(mut words: Vec<Spoken<'w>>, count: usize, (own, reports): Reporter) -> Vec<&'w Word> {
-    words.sort_by_cached_key(|(gateway, word)| {
+/// As many of these answers as a proof needs: a single one that the chain refuses spoils it. The reporter's own comes first, then
+/// the earliest, since no answer is too early for the chain. After a report that settled nothing the others are drawn by lot.
+fn chosen<'w>(mut answers: Vec<Spoken<'w>>, count: usize, (own, reports): Reporter) -> Vec<&'w AnswerMessage> {
+    answers.sort_by_cached_key(|(gateway, answer)| {
         let lot = (reports > 0).then(|| keccak256([&reports.to_be_bytes()[..], gateway.as_slice()].concat()));
-        (**gateway != own, lot, word.observed_at_ms)
+        (**gateway != own, lot, answer.observed_at_ms)
     });
-    words.into_iter().take(count).map(|(_, word)| word).collect()
+    answers.into_iter().take(count).map(|(_, answer)| answer).collect()
 }
 
-/// Judges the words of a request that this many gateways serve, and whose answers are read through a mapping or not.
+/// Judges the answers of a request that this many gateways serve, and whose answers are read through a mapping or not.
 pub(crate) fn judge(
     (agreement, mapped): (Agreement, bool),
     gateways: usize,
-    words: &Words,
+    answers: &Answers,
     reporter: Reporter,
 ) -> Standing {
     match agreement {
-        Agreement::Gateway => agreed(&chosen(words.iter().collect(), 1, reporter), reporter),
-        Agreement::Identical => judge_identical(gateways, words, reporter),
-        Agreement::Median => judge_median(gateways, words, mapped, reporter),
-        // For a result the thing's own word counts, which is no gateway's.
-        Agreement::Device | Agreement::Attested => judge_failures(gateways, words, reporter),
+        Agreement::Gateway => agreed(&chosen(answers.iter().collect(), 1, reporter), reporter),
+        Agreement::Identical => judge_identical(gateways, answers, reporter),
+        Agreement::Median => judge_median(gateways, answers, mapped, reporter),
+        // For a result the thing's own answer counts, which is no gateway's.
+        Agreement::Device | Agreement::Attested => judge_failures(gateways, answers, reporter),
     }
 }
 
-/// What all of these words say.
-fn agreed(words: &[&Word], reporter: Reporter) -> Standing {
-    match words.first() {
-        Some(word) => Standing::Settled(settlement(words, word.code, word.result.clone(), reporter)),
+/// What all of these answers say.
+fn agreed(answers: &[&AnswerMessage], reporter: Reporter) -> Standing {
+    match answers.first() {
+        Some(answer) => Standing::Settled(settlement(answers, answer.code, answer.result.clone(), reporter)),
         None => Standing::Open,
     }
 }
 
 /// Most gateways say that it failed; why, the lower median of their codes says.
-fn judge_failures(gateways: usize, words: &Words, reporter: Reporter) -> Standing {
-    let failed: Vec<Spoken<'_>> = words.iter().filter(|(_, word)| word.code != 0).collect();
+fn judge_failures(gateways: usize, answers: &Answers, reporter: Reporter) -> Standing {
+    let failed: Vec<Spoken<'_>> = answers.iter().filter(|(_, answer)| answer.code != 0).collect();
     if !suffice(failed.len(), gateways) {
         return Standing::Open;
     }
     let failed = chosen(failed, fewest(gateways), reporter);
-    let mut codes: Vec<u16> = failed.iter().map(|word| word.code).collect();
+    let mut codes: Vec<u16> = failed.iter().map(|answer| answer.code).collect();
     codes.sort_unstable();
     match codes.get(codes.len().saturating_sub(1) >> 1) {
         Some(code) => Standing::Settled(settlement(&failed, *code, Bytes::new(), reporter)),
@@ -99,26 +99,30 @@ fn judge_failures(gateways: usize, words: &Words, reporter: Reporter) -> Standin
     }
 }
 
-fn settlement(words: &[&Word], code: u16, result: Bytes, (relayer, _): Reporter) -> Settlement {
-    Settlement { code, result, proof: proof(words.iter().copied(), false, relayer) }
+fn settlement(answers: &[&AnswerMessage], code: u16, result: Bytes, (relayer, _): Reporter) -> Settlement {
+    Settlement { code, result, proof: proof(answers.iter().copied(), false, relayer) }
 }
 
-/// `abi.encode(relayer, answers)`; the words' results only for Median.
-pub(crate) fn proof<'w>(words: impl Iterator<Item = &'w Word>, with_results: bool, relayer: Address) -> Bytes {
-    let answers: Vec<_> = words.map(|word| word.in_proof(with_results)).collect();
+/// `abi.encode(relayer, answers)`; the answers' results only for Median.
+pub(crate) fn proof<'w>(
+    answers: impl Iterator<Item = &'w AnswerMessage>,
+    with_results: bool,
+    relayer: Address,
+) -> Bytes {
+    let answers: Vec<_> = answers.map(|answer| answer.in_proof(with_results)).collect();
     (relayer, answers).abi_encode_params().into()
 }
 
-fn judge_identical(gateways: usize, words: &Words, reporter: Reporter) -> Standing {
+fn judge_identical(gateways: usize, answers: &Answers, reporter: Reporter) -> Standing {
     let mut groups: BTreeMap<(u16, B256), Vec<Spoken<'_>>> = BTreeMap::new();
-    for (gateway, word) in words {
-        groups.entry((word.code, word.result_hash())).or_default().push((gateway, word));
+    for (gateway, answer) in answers {
+        groups.entry((answer.code, answer.result_hash())).or_default().push((gateway, answer));
     }
-    match largest(&groups, gateways, words.len()) {
+    match largest(&groups, gateways, answers.len()) {
         Largest::Suffices(group) => agreed(&chosen(group, fewest(gateways), reporter), reporter),
         Largest::MaySuffice => Standing::Open,
         Largest::Cannot => {
-            let all: Vec<&Word> = words.values().collect();
+            let all: Vec<&AnswerMessage> = answers.values().collect();
             Standing::Impossible(settlement(&all, NO_AGREEMENT, Bytes::new(), reporter))
         }
     }
@@ -142,20 +146,20 @@ fn largest<'w>(groups: &BTreeMap<(u16, B256), Vec<Spoken<'w>>>, gateways: usize,
     }
 }
 
-fn judge_median(gateways: usize, words: &Words, mapped: bool, reporter: Reporter) -> Standing {
+fn judge_median(gateways: usize, answers: &Answers, mapped: bool, reporter: Reporter) -> Standing {
     let mut groups: BTreeMap<(u16, B256), Vec<Spoken<'_>>> = BTreeMap::new();
-    for (gateway, word) in words {
-        // Numbers differ; a word that is no number would spoil the proof of the others.
-        let hash = if word.code == 0 { B256::ZERO } else { word.result_hash() };
-        if word.code != 0 || decimal(&word.result, mapped).is_some() {
-            groups.entry((word.code, hash)).or_default().push((gateway, word));
+    for (gateway, answer) in answers {
+        // Numbers differ; an answer that is no number would spoil the proof of the others.
+        let hash = if answer.code == 0 { B256::ZERO } else { answer.result_hash() };
+        if answer.code != 0 || decimal(&answer.result, mapped).is_some() {
+            groups.entry((answer.code, hash)).or_default().push((gateway, answer));
         }
     }
     let spoken = groups.values().map(Vec::len).sum();
     match largest(&groups, gateways, spoken) {
         Largest::Suffices(group) => {
             let group = chosen(group, fewest(gateways), reporter);
-            if group.iter().any(|word| word.code != 0) {
+            if group.iter().any(|answer| answer.code != 0) {
                 return agreed(&group, reporter);
             }
             match median(&group, mapped) {
@@ -168,16 +172,16 @@ fn judge_median(gateways: usize, words: &Words, mapped: bool, reporter: Reporter
         }
         Largest::MaySuffice => Standing::Open,
         Largest::Cannot => {
-            let all: Vec<&Word> = groups.values().flatten().map(|(_, word)| *word).collect();
+            let all: Vec<&AnswerMessage> = groups.values().flatten().map(|(_, answer)| *answer).collect();
             Standing::Impossible(settlement(&all, NO_AGREEMENT, Bytes::new(), reporter))
         }
     }
 }
 
 /// The lower median by value; of several ways to write one value the bytes decide.
-fn median(words: &[&Word], mapped: bool) -> Option<Bytes> {
+fn median(answers: &[&AnswerMessage], mapped: bool) -> Option<Bytes> {
     let numbers: Vec<_> =
-        words.iter().map(|word| Some((decimal(&word.result, mapped)?, &word.result))).collect::<Option<_>>()?;
+        answers.iter().map(|answer| Some((decimal(&answer.result, mapped)?, &answer.result))).collect::<Option<_>>()?;
     let smallest = numbers.iter().map(|((_, exponent), _)| *exponent).min()?;
     let mut sorted: Vec<_> = numbers.into_iter().map(|(value, bytes)| (at_exponent(value, smallest), bytes)).collect();
     sorted.sort();
@@ -212,22 +216,22 @@ mod tests {
     const RELAYER: Address = Address::repeat_byte(0xee);
     const REPORTER: Reporter = (RELAYER, 0);
 
-    /// Words of gateways 1, 2, ...: code and result.
-    fn words(said: &[(u16, &[u8])]) -> Words {
-        let word = |(number, (code, result)): (u8, &(u16, &[u8]))| {
+    /// Answers of gateways 1, 2, ...: code and result.
+    fn answers(said: &[(u16, &[u8])]) -> Answers {
+        let answer = |(number, (code, result)): (u8, &(u16, &[u8]))| {
             let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(number)).unwrap();
             let result = Bytes::copy_from_slice(result);
-            let word = Word::sign(&key, 1, (U256::from(9), 1), (*code, result), u64::from(number)).unwrap();
-            (key.address(), word)
+            let answer = AnswerMessage::sign(&key, 1, (U256::from(9), 1), (*code, result), u64::from(number)).unwrap();
+            (key.address(), answer)
         };
-        (1u8..).zip(said).map(word).collect()
+        (1u8..).zip(said).map(answer).collect()
     }
 
     fn number(number: i64, exponent: i8) -> Vec<u8> {
         (I256::try_from(number).unwrap(), exponent).abi_encode_params()
     }
 
-    fn answers(settlement: &Settlement) -> Vec<SignedAnswer> {
+    fn in_proof(settlement: &Settlement) -> Vec<SignedAnswer> {
         let (relayer, answers) = <(Address, Vec<SignedAnswer>)>::abi_decode_params(&settlement.proof).unwrap();
         assert_eq!(relayer, RELAYER);
         answers
@@ -243,21 +247,21 @@ mod tests {
     #[test]
     fn identical_needs_more_than_two_thirds_of_all_not_of_those_who_spoke() {
         let judge =
-            |gateways, said: &[(u16, &[u8])]| judge((Agreement::Identical, false), gateways, &words(said), REPORTER);
+            |gateways, said: &[(u16, &[u8])]| judge((Agreement::Identical, false), gateways, &answers(said), REPORTER);
         assert_eq!(judge(4, &[(0, b"a"), (0, b"a")]), Standing::Open);
         assert_eq!(judge(3, &[(0, b"a"), (0, b"a")]), Standing::Open);
         let agreed = settled(judge(4, &[(0, b"a"), (0, b"a"), (0, b"a")]));
-        assert_eq!((agreed.code, &agreed.result[..], answers(&agreed).len()), (0, &b"a"[..], 3));
+        assert_eq!((agreed.code, &agreed.result[..], in_proof(&agreed).len()), (0, &b"a"[..], 3));
     }
 
     #[test]
     fn one_lying_gateway_of_four_changes_nothing_and_two_make_agreement_impossible() {
-        let judge = |said: &[(u16, &[u8])]| judge((Agreement::Identical, false), 4, &words(said), REPORTER);
+        let judge = |said: &[(u16, &[u8])]| judge((Agreement::Identical, false), 4, &answers(said), REPORTER);
         let agreed = settled(judge(&[(0, b"a"), (0, b"lie"), (0, b"a"), (0, b"a")]));
-        assert_eq!((agreed.code, &agreed.result[..], answers(&agreed).len()), (0, &b"a"[..], 3));
+        assert_eq!((agreed.code, &agreed.result[..], in_proof(&agreed).len()), (0, &b"a"[..], 3));
         match judge(&[(0, b"a"), (0, b"lie"), (0, b"a"), (3, b"")]) {
             Standing::Impossible(report) => {
-                assert_eq!((report.code, report.result.len(), answers(&report).len()), (NO_AGREEMENT, 0, 4));
+                assert_eq!((report.code, report.result.len(), in_proof(&report).len()), (NO_AGREEMENT, 0, 4));
             }
             other => panic!("{other:?}"),
         }
@@ -267,7 +271,7 @@ mod tests {
     #[test]
     fn a_common_failure_is_agreed_upon_like_a_result() {
         let report =
-            settled(judge((Agreement::Identical, false), 4, &words(&[(3, b""), (3, b""), (3, b"")]), REPORTER));
+            settled(judge((Agreement::Identical, false), 4, &answers(&[(3, b""), (3, b""), (3, b"")]), REPORTER));
         assert_eq!((report.code, report.result.len()), (3, 0));
     }
 
@@ -275,9 +279,9 @@ mod tests {
     fn the_median_is_the_lower_one_by_value_whatever_the_exponents() {
         let said: Vec<_> = [(25, -1), (2, 0), (1_000, -3)].map(|(n, e)| number(n, e)).to_vec();
         let said: Vec<(u16, &[u8])> = said.iter().map(|bytes| (0, bytes.as_slice())).collect();
-        let report = settled(judge((Agreement::Median, false), 4, &words(&said), REPORTER));
+        let report = settled(judge((Agreement::Median, false), 4, &answers(&said), REPORTER));
         assert_eq!(report.result, number(2, 0));
-        let answers = answers(&report);
+        let answers = in_proof(&report);
         assert!(answers.len() == 3 && answers.iter().all(|answer| !answer.result.is_empty()));
     }
 
@@ -286,18 +290,18 @@ mod tests {
         let numbers = [number(1, 0), number(2, 0), number(3, 0)];
         let mut said: Vec<(u16, &[u8])> = numbers.iter().map(|bytes| (0, bytes.as_slice())).collect();
         said.push((0, b"three"));
-        let report = settled(judge((Agreement::Median, false), 4, &words(&said), REPORTER));
-        assert_eq!((report.result.as_ref(), answers(&report).len()), (numbers[1].as_slice(), 3));
+        let report = settled(judge((Agreement::Median, false), 4, &answers(&said), REPORTER));
+        assert_eq!((report.result.as_ref(), in_proof(&report).len()), (numbers[1].as_slice(), 3));
         let said: [(u16, &[u8]); 4] = [(0, &numbers[0]), (2, b""), (0, &numbers[1]), (3, b"")];
-        assert!(matches!(judge((Agreement::Median, false), 4, &words(&said), REPORTER), Standing::Impossible(_)));
+        assert!(matches!(judge((Agreement::Median, false), 4, &answers(&said), REPORTER), Standing::Impossible(_)));
     }
 
     #[test]
     fn a_proof_has_no_more_words_than_it_needs_the_reporters_own_first_then_the_earliest() {
-        let words = words(&[(0, b"a" as &[u8]); 4]);
-        let last = *words.iter().max_by_key(|(_, word)| word.observed_at_ms).unwrap().0;
+        let answers = answers(&[(0, b"a" as &[u8]); 4]);
+        let last = *answers.iter().max_by_key(|(_, answer)| answer.observed_at_ms).unwrap().0;
         let times = |agreement, reports| {
-            let report = settled(judge((agreement, false), 4, &words, (last, reports)));
+            let report = settled(judge((agreement, false), 4, &answers, (last, reports)));
             let (_, answers) = <(Address, Vec<SignedAnswer>)>::abi_decode_params(&report.proof).unwrap();
             answers.iter().map(|answer| answer.observedAtMs).collect::<Vec<_>>()
         };
@@ -311,19 +315,19 @@ mod tests {
 
     #[test]
     fn any_one_gateway_settles_what_one_is_trusted_with_and_none_what_the_thing_signs() {
-        let report = settled(judge((Agreement::Gateway, false), 4, &words(&[(0, b"a")]), REPORTER));
-        assert_eq!(answers(&report).len(), 1);
-        assert_eq!(judge((Agreement::Device, false), 4, &words(&[(0, b"a" as &[u8]); 4]), REPORTER), Standing::Open);
+        let report = settled(judge((Agreement::Gateway, false), 4, &answers(&[(0, b"a")]), REPORTER));
+        assert_eq!(in_proof(&report).len(), 1);
+        assert_eq!(judge((Agreement::Device, false), 4, &answers(&[(0, b"a" as &[u8]); 4]), REPORTER), Standing::Open);
     }
 
     #[test]
     fn most_gateways_say_that_a_thing_which_signs_has_failed_and_the_lower_median_of_their_codes_why() {
         for agreement in [Agreement::Device, Agreement::Attested] {
-            let judge = |said: &[(u16, &[u8])]| judge((agreement, false), 4, &words(said), REPORTER);
+            let judge = |said: &[(u16, &[u8])]| judge((agreement, false), 4, &answers(said), REPORTER);
             assert_eq!(judge(&[(2, b""), (2, b"")]), Standing::Open);
             assert_eq!(judge(&[(2, b""), (0, b"on"), (2, b"")]), Standing::Open);
             let report = settled(judge(&[(2, b""), (1, b""), (2, b"")]));
-            assert_eq!((report.code, report.result.len(), answers(&report).len()), (2, 0, 3));
+            assert_eq!((report.code, report.result.len(), in_proof(&report).len()), (2, 0, 3));
             assert_eq!(settled(judge(&[(2, b""), (1, b""), (1, b""), (4, b"")])).code, 1);
         }
     }

@@ -5,7 +5,7 @@ use super::{
     limits::{READ_PAUSES, REASON_CHARS_MAX},
     provider,
 };
-use crate::{Answer, Bindings, Failure, FailureCode, GatewayError, Input, Thing};
+use crate::{Bindings, Failure, FailureCode, GatewayError, Input, Response, Thing};
 use alloy_primitives::{B256, Bytes, I256, U256, hex::encode_prefixed, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::REQUEST_RESULT_BYTES_MAX;
@@ -104,7 +104,7 @@ pub(crate) async fn attempt(
         return Ok(Outcome::failed(FailureCode::Malformed as u16, "the thing is not registered any more"));
     };
     let answer = match &heard {
-        Some(heard) => Answer { content_type: None, body: heard.body.0.clone(), is_retained: heard.is_retained },
+        Some(heard) => Response { content_type: None, body: heard.body.0.clone(), is_retained: heard.is_retained },
         None => match perform(bindings, request, &registered.description, chain.id).await {
             Ok(answer) => answer,
             Err(failure) => return Ok(failure.into()),
@@ -127,7 +127,12 @@ pub(crate) async fn attempt(
     Ok(Outcome { heard, ..outcome })
 }
 
-async fn perform(bindings: &Bindings, request: &Request, description: &str, chain_id: u64) -> Result<Answer, Failure> {
+async fn perform(
+    bindings: &Bindings,
+    request: &Request,
+    description: &str,
+    chain_id: u64,
+) -> Result<Response, Failure> {
     let thing = Thing::parse(description.as_bytes())?.with_origin(crate::Origin::Chain(request.thing));
     let mut input = Input::parse(&request.input)?;
     input.set_variable(REQUEST_VARIABLE, encode_prefixed(request.request_id.to_be_bytes::<32>()).into());
@@ -160,7 +165,7 @@ async fn content(bindings: &Bindings, wanted: &ContentRange) -> Result<Outcome, 
 }
 
 /// From a raw answer to the result that the request asks for.
-async fn read(chain: &Chain, request: &Request, answer: &Answer) -> Result<Outcome, GatewayError> {
+async fn read(chain: &Chain, request: &Request, answer: &Response) -> Result<Outcome, GatewayError> {
     let outcome = match request.agreement {
         Agreement::Device | Agreement::Attested => by_thing(&answer.body),
         Agreement::Median if request.mapping_id.is_zero() => number(&answer.body),

@@ -305,8 +305,8 @@ impl Chain {
         self.ask("eth_getLogs", json!([filter])).await
     }
 
-    /// Words of gateways about these requests, as messages.
-    pub(crate) async fn words(&self, requests: &[U256]) -> Result<Vec<Bytes>, GatewayError> {
+    /// Answers of gateways to these requests, as messages.
+    pub(crate) async fn answers(&self, requests: &[U256]) -> Result<Vec<Bytes>, GatewayError> {
         self.ask("pervade_getAnswers", json!([requests])).await
     }
 

@@ -1,11 +1,11 @@
 //! [`Job`]: one open request, and what its gateway does next. Decides; does nothing itself.
 use super::{
-    agreement::{Settlement, Standing, Words, judge, proof},
+    agreement::{Answers, Settlement, Standing, judge, proof},
+    answer::AnswerMessage,
     attempt::{Evidence, Outcome},
     chain::{Request, RequestOperation, Status},
     limits::{REPORT_AGAIN, SPEAK_AGAIN, TAKEOVER, WINDOW_SECONDS, WINDOW_SECONDS_LEFT_MIN},
     rotation::{self, Window},
-    word::Word,
 };
 use alloy_primitives::{Address, Bytes};
 use std::{collections::BTreeSet, time::Instant};
@@ -24,8 +24,8 @@ pub(crate) struct Moment {
 pub(crate) enum Action {
     /// Ask the thing; the attempt's number.
     Attempt(u32),
-    /// Tell the other gateways this gateway's word.
-    Speak(Word),
+    /// Tell the other gateways this gateway's answer.
+    Speak(AnswerMessage),
     /// Settle it.
     Report(Settlement),
     /// Take custody: the thing is offline.
@@ -37,7 +37,7 @@ pub(crate) enum Action {
 pub(crate) struct Job {
     pub(crate) request: Request,
     own: Address,
-    words: Words,
+    answers: Answers,
     proved: Option<Settlement>,
     /// The last window in which this gateway tried.
     attempted: Option<u32>,
@@ -56,7 +56,7 @@ impl Job {
         Self {
             request,
             own,
-            words: Words::new(),
+            answers: Answers::new(),
             proved: None,
             attempted: None,
             running: false,
@@ -83,7 +83,7 @@ impl Job {
     pub(crate) fn may_wait(&self, now: Moment) -> bool {
         let first_ends = self.request.created.to::<u64>().saturating_add(WINDOW_SECONDS);
         let is_new = self.attempted.is_none() && now.chain < first_ends;
-        !is_new && !self.running && self.proved.is_none() && !self.words.contains_key(&self.own)
+        !is_new && !self.running && self.proved.is_none() && !self.answers.contains_key(&self.own)
     }
 
     /// This gateway's next attempt may begin.
@@ -96,7 +96,7 @@ impl Job {
         self.running && self.attempted.is_some_and(|window| window > 0)
     }
 
-    /// Words of other gateways are wanted.
+    /// Answers of other gateways are wanted.
     pub(crate) fn listens(&self) -> bool {
         self.request.gateways.len() > 1
     }
@@ -106,14 +106,14 @@ impl Job {
         now.chain > self.request.deadline.to::<u64>()
     }
 
-    /// Takes a gateway's word; the later attempt's counts. Only for words that this gateway's signature was checked of.
-    pub(crate) fn hear(&mut self, gateway: Address, word: Word) {
-        if !self.request.gateways.contains(&gateway) || word.attempt > u32::from(self.request.max_attempts) {
+    /// Takes a gateway's answer; the later attempt's counts. Only for answers that this gateway's signature was checked of.
+    pub(crate) fn hear(&mut self, gateway: Address, answer: AnswerMessage) {
+        if !self.request.gateways.contains(&gateway) || answer.attempt > u32::from(self.request.max_attempts) {
             return;
         }
-        let known = self.words.get(&gateway);
-        if known.is_none_or(|known| (known.attempt, known.observed_at_ms) < (word.attempt, word.observed_at_ms)) {
-            self.words.insert(gateway, word);
+        let known = self.answers.get(&gateway);
+        if known.is_none_or(|known| (known.attempt, known.observed_at_ms) < (answer.attempt, answer.observed_at_ms)) {
+            self.answers.insert(gateway, answer);
         }
     }
 
@@ -163,18 +163,18 @@ impl Job {
     /// gateway reads for itself; commands are not repeated for it.
     fn is_in_doubt(&self) -> bool {
         let is_read = self.request.operation == RequestOperation::ReadProperty;
-        is_read && self.reports > 1 && self.proved.is_none() && !self.words.contains_key(&self.own)
+        is_read && self.reports > 1 && self.proved.is_none() && !self.answers.contains_key(&self.own)
     }
 
     fn speech(&mut self, now: Moment) -> Option<Action> {
         if !self.listens() {
             return None;
         }
-        let word = self.words.get(&self.own)?;
+        let answer = self.answers.get(&self.own)?;
         let is_due = self.spoken.is_none_or(|last| now.own.saturating_duration_since(last) >= SPEAK_AGAIN);
         is_due.then(|| {
             self.spoken = Some(now.own);
-            Action::Speak(word.clone())
+            Action::Speak(answer.clone())
         })
     }
 
@@ -184,7 +184,7 @@ impl Job {
             let place = if self.request.agreement.is_of_many() { self.place() } else { 0 };
             return Some((settlement.clone(), place));
         }
-        match self.standing(&self.words) {
+        match self.standing(&self.answers) {
             Standing::Open => None,
             Standing::Settled(settlement) => Some((settlement, self.place())),
             Standing::Impossible(settlement) => {
@@ -194,10 +194,10 @@ impl Job {
         }
     }
 
-    fn standing(&self, words: &Words) -> Standing {
+    fn standing(&self, answers: &Answers) -> Standing {
         let request = &self.request;
         let rule = (request.agreement, !request.mapping_id.is_zero());
-        judge(rule, request.gateways.len(), words, (self.own, self.reports))
+        judge(rule, request.gateways.len(), answers, (self.own, self.reports))
     }
 
     /// Who carried it out is first; the others follow in rotation.
@@ -207,19 +207,19 @@ impl Job {
         if request.agreement.is_of_many() || request.agreement.is_of_thing() {
             return place(0).unwrap_or(u32::MAX);
         }
-        match self.words.get(&self.own) {
+        match self.answers.get(&self.own) {
             Some(_) => 0,
             None => place(0).map_or(u32::MAX, |place| place.saturating_add(1)),
         }
     }
 
-    /// What was said in one and the same attempt cannot be brought together, whatever the silent ones say. Words of different
+    /// What was said in one and the same attempt cannot be brought together, whatever the silent ones say. Answers of different
     /// attempts may differ only because the thing has changed: those who spoke early ask again.
     fn disagrees_in_one_attempt(&self) -> bool {
-        let attempts: BTreeSet<u32> = self.words.values().map(|word| word.attempt).collect();
+        let attempts: BTreeSet<u32> = self.answers.values().map(|answer| answer.attempt).collect();
         attempts.into_iter().any(|attempt| {
-            let of_it = self.words.iter().filter(|(_, word)| word.attempt == attempt);
-            let of_it: Words = of_it.map(|(gateway, word)| (*gateway, word.clone())).collect();
+            let of_it = self.answers.iter().filter(|(_, answer)| answer.attempt == attempt);
+            let of_it: Answers = of_it.map(|(gateway, answer)| (*gateway, answer.clone())).collect();
             matches!(self.standing(&of_it), Standing::Impossible(_))
         })
     }
@@ -227,7 +227,7 @@ impl Job {
     /// No attempt is left that could still bring the gateways together.
     fn is_worth_giving_up(&self, window: Option<Window>, now: Moment) -> bool {
         let Some(window) = window else { return true };
-        let all_new = self.words.values().all(|word| self.is_last(word.attempt));
+        let all_new = self.answers.values().all(|answer| self.is_last(answer.attempt));
         self.is_last(window.attempt()) && (all_new || now.chain >= window.begins.saturating_add(WINDOW_SECONDS))
     }
 
@@ -245,12 +245,12 @@ impl Job {
         is_chosen && (has_time || self.is_last(window.attempt()))
     }
 
-    /// Another gateway says that a thing which signs has failed in this attempt. That takes the word of most of them, so each
+    /// Another gateway says that a thing which signs has failed in this attempt. That takes the answer of most of them, so each
     /// reads for itself; a command is left to those whose turn it is.
     fn is_asked_to_confirm(&self, attempt: u32) -> bool {
         self.request.agreement.is_of_thing()
             && self.request.operation == RequestOperation::ReadProperty
-            && self.words.values().any(|word| word.attempt == attempt && word.code != 0)
+            && self.answers.values().any(|answer| answer.attempt == attempt && answer.code != 0)
     }
 
     /// The node did not answer: nothing is known of this attempt, which may be made again.
@@ -270,12 +270,12 @@ impl Job {
         self.custody_taken = false;
     }
 
-    /// Takes what an attempt came to. `sign` makes this gateway's word of a code and a result.
+    /// Takes what an attempt came to. `sign` makes this gateway's answer of a code and a result.
     pub(crate) fn attempt_done(
         &mut self,
         attempt: u32,
         outcome: &Outcome,
-        sign: impl FnOnce(u16, Bytes) -> Option<Word>,
+        sign: impl FnOnce(u16, Bytes) -> Option<AnswerMessage>,
     ) {
         self.running = false;
         if let Some(evidence) = &outcome.evidence {
@@ -291,15 +291,15 @@ impl Job {
             self.is_offline |= outcome.transient && speaks_for_all;
             return;
         }
-        if let Some(word) = sign(outcome.code, outcome.result.clone()) {
-            self.hear(self.own, word);
+        if let Some(answer) = sign(outcome.code, outcome.result.clone()) {
+            self.hear(self.own, answer);
             self.spoken = None;
         }
     }
 
     fn settlement_by(&self, evidence: &Evidence, outcome: &Outcome) -> Settlement {
-        let word = match evidence {
-            Evidence::SignedByThing { observed_at_ms, signature } => Some(Word {
+        let answer = match evidence {
+            Evidence::SignedByThing { observed_at_ms, signature } => Some(AnswerMessage {
                 request: self.request.request_id,
                 attempt: 0,
                 code: outcome.code,
@@ -309,7 +309,7 @@ impl Job {
             }),
             Evidence::Itself => None,
         };
-        let proof = proof(word.iter(), false, self.own);
+        let proof = proof(answer.iter(), false, self.own);
         Settlement { code: outcome.code, result: outcome.result.clone(), proof }
     }
 }

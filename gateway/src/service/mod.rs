@@ -21,6 +21,7 @@
 //!   to it: the chain checks the proof alone.
 //! - A message of a thing is acknowledged only after a block has it, or has refused it for good.
 mod agreement;
+mod answer;
 mod attempt;
 mod chain;
 mod clock;
@@ -41,14 +42,13 @@ mod rotation;
 mod session;
 mod status;
 mod transactions;
-mod word;
 
+pub use answer::AnswerMessage;
 pub use node::{HttpNode, NodeRpc, result};
 pub use refusals::refusal;
 pub use status::{
     AttemptFailure, GatewayStatus, MessageRefusal, StatusBoard, Unheard, WaitingDevice, describe_metrics,
 };
-pub use word::Word;
 
 use crate::Bindings;
 use alloy_primitives::Address;

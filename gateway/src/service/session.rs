@@ -6,6 +6,7 @@ mod sending;
 mod signatures;
 
 use super::{
+    answer::AnswerMessage,
     attempt::{Outcome, attempt},
     chain::{Chain, Head, RequestOperation},
     clock::{ChainClock, host_seconds},
@@ -21,7 +22,6 @@ use super::{
     room::{Jobs, SetAside, Slots},
     status::{AttemptFailure, StatusBoard, count_attempt},
     transactions::Transactions,
-    word::Word,
 };
 use crate::{Bindings, GatewayError};
 use alloy_primitives::{Address, B256, U256};
@@ -36,8 +36,8 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Requests whose words are asked for in one question.
-const WORDS_PAGE: usize = 256;
+/// Requests whose answers are asked for in one question.
+const ANSWERS_PAGE: usize = 256;
 
 /// What a transaction of the gateway is for.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ struct Ended {
     outcome: Result<Outcome, GatewayError>,
 }
 
-/// What outlives a node that does not answer: jobs with their words, attempts under way, messages that are held.
+/// What outlives a node that does not answer: jobs with their answers, attempts under way, messages that are held.
 pub(super) struct Work {
     own: Address,
     bindings: Arc<Bindings>,
@@ -270,16 +270,18 @@ impl Session {
         Ok(())
     }
 
-    /// Takes the words of other gateways.
+    /// Takes the answers of other gateways.
     async fn listen(&mut self, work: &mut Work) -> Result<(), GatewayError> {
         let wanted: Vec<_> = work.jobs.values().filter(|job| job.listens()).map(|job| job.request.request_id).collect();
         let now_ms = self.now().chain.saturating_mul(1_000);
-        for page in wanted.chunks(WORDS_PAGE) {
-            for message in self.chain.words(page).await? {
-                let Some(word) = Word::decode(&message).filter(|word| word.may_count(now_ms)) else { continue };
-                let Some(job) = work.jobs.get_mut(&word.request) else { continue };
-                if let Some(gateway) = word.signer(self.chain.id).filter(|gateway| *gateway != work.own) {
-                    job.hear(gateway, word);
+        for page in wanted.chunks(ANSWERS_PAGE) {
+            for message in self.chain.answers(page).await? {
+                let Some(answer) = AnswerMessage::decode(&message).filter(|answer| answer.may_count(now_ms)) else {
+                    continue;
+                };
+                let Some(job) = work.jobs.get_mut(&answer.request) else { continue };
+                if let Some(gateway) = answer.signer(self.chain.id).filter(|gateway| *gateway != work.own) {
+                    job.hear(gateway, answer);
                 }
             }
         }
@@ -302,7 +304,7 @@ impl Session {
         for (id, action) in all {
             match action {
                 Action::Attempt(attempt) => self.begin(work, id, attempt),
-                Action::Speak(word) => self.speak(&word).await?,
+                Action::Speak(answer) => self.speak(&answer).await?,
                 Action::Report(settlement) => self.report(work, id, settlement).await?,
                 Action::Custody => self.take_custody(work, id).await?,
             }
@@ -362,7 +364,7 @@ impl Session {
             }
         }
         job.attempt_done(attempt, &outcome, |code, result| {
-            Word::sign(&self.key, self.chain.id, (request, attempt), (code, result), observed_at_ms)
+            AnswerMessage::sign(&self.key, self.chain.id, (request, attempt), (code, result), observed_at_ms)
         });
     }
 

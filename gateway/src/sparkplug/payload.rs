@@ -1,4 +1,10 @@
 //! `sparkplug_b.proto`, as far as mappings read it. Messages that nobody here looks into are bytes: on the wire they are the same.
+use flate2::read::{GzDecoder, ZlibDecoder};
+use prost::Message;
+use std::io::{self, Read};
+
+/// The `uuid` of a payload whose `body` is another one, as Eclipse Tahu compresses it.
+const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Payload {
@@ -8,7 +14,33 @@ pub(super) struct Payload {
     pub(super) metrics: Vec<Metric>,
 }
 
+/// The same message, for its other fields.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Wrapper {
+    #[prost(string, tag = "4")]
+    uuid: String,
+    #[prost(bytes = "vec", tag = "5")]
+    body: Vec<u8>,
+}
+
 impl Payload {
+    /// Reads one, which may be compressed from at most so many bytes.
+    pub(super) fn read(bytes: &[u8], bytes_max: usize) -> io::Result<Self> {
+        let Wrapper { uuid, body } = Wrapper::decode(bytes)?;
+        if uuid != COMPRESSED {
+            return Ok(Self::decode(bytes)?);
+        }
+        let (mut plain, most) = (Vec::new(), bytes_max as u64 + 1);
+        let length = match body.starts_with(&[0x1f, 0x8b]) {
+            true => GzDecoder::new(body.as_slice()).take(most).read_to_end(&mut plain)?,
+            false => ZlibDecoder::new(body.as_slice()).take(most).read_to_end(&mut plain)?,
+        };
+        if length > bytes_max {
+            return Err(io::Error::other(format!("it has more than {bytes_max} bytes when it is decompressed")));
+        }
+        Ok(Self::decode(plain.as_slice())?)
+    }
+
     /// The number that a birth and the death that belongs to it share.
     pub(super) fn session(&self) -> Option<u64> {
         let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some("bdSeq"))?;

@@ -48,10 +48,10 @@ fn data_get_name_type_and_unit_from_the_birth() {
 #[test]
 fn without_its_birth_an_edge_node_is_asked_for_it_now_and_then() {
     let (mut host, now) = (host("DDATA/+/+"), Instant::now());
-    assert_eq!(host.begin(now), None);
+    assert_eq!(host.begin(now), []);
     let mut at = |time: Duration| host.take("spBv1.0/plant/DDATA/line-1/lathe", DATA, now + time).unwrap();
     let asked = at(Duration::ZERO);
-    let [Event::Rebirth { topic, payload }] = &asked[..] else { panic!("{asked:?}") };
+    let [Event::Rebirth { topic, payload, is_repeated: false }] = &asked[..] else { panic!("{asked:?}") };
     assert_eq!(topic, "spBv1.0/plant/NCMD/line-1");
     let metric = Payload::decode(&payload[..]).unwrap().metrics.remove(0);
     assert_eq!((metric.name.as_deref(), metric.boolean_value), (Some(REBIRTH), Some(true)));
@@ -66,10 +66,12 @@ fn devices_die_with_their_edge_node_unless_it_was_born_again() {
     }
     let dead = |topic: &str| Event::Death { topic: format!("spBv1.0/plant/{topic}") };
     assert_eq!(take(&mut host, "DDEATH/line-1/saw", &[]), [dead("DDATA/line-1/saw")]);
-    assert_eq!(take(&mut host, "NDEATH/line-1", &death(7)), []);
+    assert_eq!(take(&mut host, "NDEATH/line-1", &death(255)), []);
+    assert!(matches!(host.begin(Instant::now())[..], [Event::Rebirth { .. }]));
+    assert_eq!(take(&mut host, "DDATA/line-1/mill", DATA), [], "its aliases may have changed");
+    take(&mut host, "NBIRTH/line-1", BIRTH);
     let all = ["NDATA/line-1", "DDATA/line-1/lathe", "DDATA/line-1/mill"].map(dead);
-    assert_eq!(take(&mut host, "NDEATH/line-1", &death(0)), all);
-    assert!(matches!(take(&mut host, "DDATA/line-1/mill", DATA)[..], [Event::Rebirth { .. }]));
+    assert_eq!(take(&mut host, "NDEATH/line-1", &death(1)), all);
     assert_eq!(host.bytes, 0);
     let unborn = take(&mut self::host("DDATA/line-1/mill"), "NDEATH/line-1", &death(0));
     assert_eq!(unborn, [dead("DDATA/line-1/mill")]);
@@ -105,5 +107,25 @@ fn births_are_forgotten_beyond_their_limits() {
     take(&mut host, "NBIRTH/a", &large);
     take(&mut host, "NBIRTH/b", &large);
     assert_eq!(host.nodes.len(), 1);
+    let mut of_length =
+        |bytes: usize| host.take(&format!("{:n<bytes$}", "spBv1.0/plant/NDATA/"), &[], Instant::now()).is_ok();
+    assert!(of_length(NAME_BYTES_MAX) && !of_length(NAME_BYTES_MAX + 1));
     assert!(host.take("spBv1.0/plant/NDATA/b", &[0x0a], Instant::now()).is_err());
+}
+
+#[test]
+fn compressed_payloads_are_read_up_to_a_limit() {
+    use flate2::{
+        Compression,
+        read::{GzEncoder, ZlibEncoder},
+    };
+    let (mut gzip, mut zlib) =
+        (GzEncoder::new(BIRTH, Compression::fast()), ZlibEncoder::new(BIRTH, Compression::fast()));
+    for encoder in [&mut gzip as &mut dyn std::io::Read, &mut zlib] {
+        let mut body = Vec::new();
+        let length = u8::try_from(encoder.read_to_end(&mut body).unwrap()).unwrap();
+        let wrapped = [&b"\x22\x12SPBV1.0_COMPRESSED\x2a"[..], &[length], &body].concat();
+        assert_eq!(Payload::read(&wrapped, BIRTH.len()).unwrap(), Payload::decode(BIRTH).unwrap());
+        assert!(Payload::read(&wrapped, BIRTH.len() - 1).is_err());
+    }
 }

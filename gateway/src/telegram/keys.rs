@@ -5,8 +5,12 @@
 //!  KAM76348799       28F64A24988064A079AA2C807D6102AE
 //!  4D4D4D0000BC614E  000102030405060708090A0B0C0D0E0F  D0D1D2D3D4D5D6D7D8D9DADBDCDDDEDF
 //! ```
-use super::{Cipher, Origin};
-use crate::{GatewayError, Thing, limits::KEY_FILE_BYTES_MAX, policy::path_matches, target::Target};
+use super::Cipher;
+use crate::{
+    GatewayError, Origin, Thing,
+    limits::KEY_FILE_BYTES_MAX,
+    target::{Target, path_matches},
+};
 use alloy_primitives::{Address, hex, keccak256};
 use alloy_sol_types::SolValue;
 use serde::Deserialize;

@@ -1,6 +1,6 @@
 //! Published telegrams, and some that dlms-cosem 25.1.0 made.
 use super::*;
-use crate::limits::KEY_FILE_BYTES_MAX;
+use crate::{GatewayConfig, Origin, limits::KEY_FILE_BYTES_MAX};
 use alloy_primitives::{Address, keccak256};
 use alloy_sol_types::SolValue;
 use serde_json::json;
@@ -183,7 +183,7 @@ fn keys_serve_only_the_operators_things_at_the_operators_source() {
         let description = json!({"id": "urn:m", "events": {"e": {CIPHER_TERM: cipher, "forms": forms}}});
         let mut thing = Thing::parse(description.to_string().as_bytes()).unwrap();
         thing.origin = origin;
-        let opener = Opener::of(&config, &thing, Operation::SubscribeEvent, "e", &Input::default());
+        let opener = Opener::of(&config.keys, &thing, Operation::SubscribeEvent, "e", &Input::default());
         opener.map(|opener| opener.is_some()).map_err(|failure| failure.code)
     };
     let (own, refused) = (json!([{"href": "mqtt://b.example/meters/1"}]), Err(FailureCode::NotAllowed));

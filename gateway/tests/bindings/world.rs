@@ -1,6 +1,6 @@
 //! What tests share: configurations, descriptions, names, links that can be cut.
 use pervade_gateway::{
-    Answer, Bindings, Failure, FailureCode, GatewayConfig, Input, Message, Operation, Resolve, Subscription, Thing,
+    Bindings, Failure, FailureCode, GatewayConfig, Input, Message, Operation, Resolve, Response, Subscription, Thing,
 };
 use std::{fs, future::Future, io, net::IpAddr, path::Path, pin::Pin, sync::Mutex, time::Duration};
 use tokio::{
@@ -74,15 +74,15 @@ pub fn thing(href: &str, members: &str) -> Thing {
     Thing::parse(description.as_bytes()).unwrap()
 }
 
-pub async fn read(bindings: &Bindings, thing: &Thing) -> Result<Answer, Failure> {
+pub async fn read(bindings: &Bindings, thing: &Thing) -> Result<Response, Failure> {
     bindings.perform(thing, Operation::ReadProperty, "p", &Input::default(), KEY).await
 }
 
-pub async fn invoke(bindings: &Bindings, thing: &Thing, input: &str) -> Result<Answer, Failure> {
+pub async fn invoke(bindings: &Bindings, thing: &Thing, input: &str) -> Result<Response, Failure> {
     bindings.perform(thing, Operation::InvokeAction, "a", &Input::parse(input.as_bytes()).unwrap(), KEY).await
 }
 
-pub async fn write(bindings: &Bindings, thing: &Thing, data: &str) -> Result<Answer, Failure> {
+pub async fn write(bindings: &Bindings, thing: &Thing, data: &str) -> Result<Response, Failure> {
     let input = Input::parse(format!(r#"{{"data": {data}}}"#).as_bytes()).unwrap();
     bindings.perform(thing, Operation::WriteProperty, "p", &input, KEY).await
 }

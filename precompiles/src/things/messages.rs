@@ -7,7 +7,7 @@ use super::{
     IThings, Result, Voucher, custom,
     entry::{SEQUENCES, Thing},
     observations::{Said, latest_ms, load_reader},
-    quorum::Voter,
+    quorum::{Counted, Voter},
     signatures::{digest_in, signed_by},
     triggers, vouching,
 };
@@ -158,7 +158,7 @@ impl Batch {
         frame.store(THINGS_ADDRESS, slot, seen | bit)?;
         let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
         frame.emit(THINGS_ADDRESS, &event)?;
-        spread(frame, (thing, message), said.as_ref(), (message.observedAtMs, Voucher::Thing))?;
+        spread(frame, (thing, message), said.as_ref(), (Counted::at(message.observedAtMs), Voucher::Thing))?;
         Ok(None)
     }
 
@@ -175,13 +175,15 @@ impl Batch {
         let (gateway, sequence) = (frame.call().caller, message.sequence);
         let event =
             |voucher| IThings::Vouched { thing: message.thing, payloadHash: payload_hash, gateway, voucher, sequence };
-        let Some(time_ms) = vouching::vote(frame, (&thing, voter), (message, payload_hash))? else {
+        let Some(counted) = vouching::vote(frame, (&thing, voter), (message, payload_hash))? else {
             frame.emit(THINGS_ADDRESS, &event(Voucher::None))?;
             return Ok(None);
         };
-        let Some(said) = self.read(frame, (message, payload_hash), time_ms)? else { return Ok(Some(Refusal::Payload)) };
+        let Some(said) = self.read(frame, (message, payload_hash), counted.time_ms)? else {
+            return Ok(Some(Refusal::Payload));
+        };
         frame.emit(THINGS_ADDRESS, &event(thing.voucher()))?;
-        spread(frame, (thing, message), said.as_ref(), (time_ms, thing.voucher()))?;
+        spread(frame, (thing, message), said.as_ref(), (counted, thing.voucher()))?;
         Ok(None)
     }
 
@@ -214,10 +216,10 @@ fn spread(
     frame: &mut Frame<'_>,
     (mut thing, message): (Thing, &IThings::Message),
     said: Option<&Said>,
-    (time_ms, voucher): (u64, Voucher),
+    (Counted { time_ms, is_late }, voucher): (Counted, Voucher),
 ) -> Result<()> {
     let offline = message.mappingId == OFFLINE_MAPPING;
-    if offline != thing.is_offline() {
+    if offline != thing.is_offline() && !is_late {
         thing.set_offline(frame, offline)?;
         frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: message.thing, offline })?;
     }

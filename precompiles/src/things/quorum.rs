@@ -6,14 +6,17 @@
 //!
 //! ```text
 //! Log at keccak256(hash of the gateways . keccak256(generation . (thing + 10))):
-//!   +0  40 bits each: entries so far, the newest that counted and when, the floor, the next floor and since when (unix seconds)
+//!   +0  36 bits each: entries so far, the newest that counted, the newest that is attested, the floor, the next floor;
+//!       38 bits each: when that one was attested, and since when the next floor waits (unix seconds)
 //!   +1  mapping(uint64 bit of a gateway => uint256 cursor)
 //!   +2  mapping(bytes32 message => Entries)
 //! Entries of one payload, in the order of the log:
-//!   +0      bits 0-63 voters and 64-103 position of the newest; 104-143 index of the oldest, 144-183 of the newest
-//!   +1 + i  voters and position of the older one with index i
+//!   +0      bits 0-63 voters and 64-103 position of the newest; 104-143 index of the oldest, 144-183 of the newest;
+//!           184-223 when the newest was attested
+//!   +1 + i  voters, position and time of the older one with index i
 //! ```
-//! Entries up to the floor counted more than a minute ago, or were passed over: nobody votes for them any more.
+//! An entry is attested when it has more votes than there may be liars. One to two minutes later the floor passes it: nobody votes for
+//! it, or for one before it, any more. Liars alone cannot move the floor.
 use super::Result;
 use crate::{
     Frame,
@@ -22,16 +25,18 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::{REQUEST_GATEWAYS_MAX, SAME_MESSAGE_SECONDS, THINGS_ADDRESS};
 
-const LENGTH: Field = Field::new(0, 40);
-const COUNTED: Field = Field::new(40, 40);
-const COUNTED_AT: Field = Field::new(80, 40);
-const FLOOR: Field = Field::new(120, 40);
-const NEXT_FLOOR: Field = Field::new(160, 40);
-const NEXT_FLOOR_AT: Field = Field::new(200, 40);
+const LENGTH: Field = Field::new(0, 36);
+const COUNTED: Field = Field::new(36, 36);
+const ATTESTED: Field = Field::new(72, 36);
+const FLOOR: Field = Field::new(108, 36);
+const NEXT_FLOOR: Field = Field::new(144, 36);
+const ATTESTED_AT: Field = Field::new(180, 38);
+const NEXT_FLOOR_AT: Field = Field::new(218, 38);
 const VOTERS: Field = Field::new(0, 64);
 const POSITION: Field = Field::new(64, 40);
 const OLDEST: Field = Field::new(104, 40);
 const NEWEST: Field = Field::new(144, 40);
+const TIME: Field = Field::new(184, 40);
 /// Entries below the floor that a new one frees: more than it adds.
 const FREED_MAX: usize = 2;
 
@@ -46,6 +51,23 @@ pub(super) struct Voter {
     pub(super) bit: u64,
     /// More than two thirds of the list.
     pub(super) quorum: u32,
+    /// The rest of the list.
+    liars_max: u32,
+}
+
+/// A message that counts.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Counted {
+    /// Unix milliseconds.
+    pub(super) time_ms: u64,
+    /// A later message of its thing has counted already.
+    pub(super) is_late: bool,
+}
+
+impl Counted {
+    pub(super) fn at(time_ms: u64) -> Self {
+        Self { time_ms, is_late: false }
+    }
 }
 
 impl Voter {
@@ -54,7 +76,9 @@ impl Voter {
         let place = gateways.iter().zip(0u32..).find(|(gateway, _)| **gateway == frame.call().caller);
         let Some(bit) = place.and_then(|(_, place)| 1u64.checked_shl(place)) else { return Ok(None) };
         let bytes: Vec<u8> = gateways.iter().flat_map(|gateway| gateway.into_array()).collect();
-        Ok(Some(Self { list: frame.keccak(&bytes)?, bit, quorum: more_than_two_thirds(gateways.len()) }))
+        let quorum = more_than_two_thirds(gateways.len());
+        let liars_max = u32::try_from(gateways.len()).unwrap_or_default().saturating_sub(quorum);
+        Ok(Some(Self { list: frame.keccak(&bytes)?, bit, quorum, liars_max }))
     }
 }
 
@@ -63,9 +87,9 @@ fn more_than_two_thirds(of: usize) -> u32 {
     u32::try_from(most.saturating_add(1)).unwrap_or(u32::MAX)
 }
 
-/// Takes a vote. If the message counts by it, its time, unix milliseconds: that of the block, which no gateway chooses, or just before
-/// that of a later message which has counted already.
-pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U256) -> Result<Option<u64>> {
+/// Takes a vote. A message that counts by it has the time of the block, which no gateway chooses. A late one is dated just before it was
+/// attested: no later message can have counted by then.
+pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U256) -> Result<Option<Counted>> {
     let now = frame.call().block_timestamp;
     let slot = frame.mapping(votes, voter.list)?;
     let mut log = raise_floor(frame.load(THINGS_ADDRESS, slot)?, now);
@@ -73,7 +97,7 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
     let cursor_slot = frame.mapping_of(offset(slot, 1), U256::from(voter.bit))?;
     let cursor = frame.load(THINGS_ADDRESS, cursor_slot)?.saturating_to::<u64>().max(floor);
     let entries = frame.mapping_of(offset(slot, 2), message)?;
-    let (entry_slot, entry) = match first_after(frame, entries, cursor)? {
+    let (entry_slot, mut entry) = match first_after(frame, entries, cursor)? {
         Some(found) => found,
         None => {
             let position = LENGTH.get_u64(log).saturating_add(1);
@@ -82,28 +106,34 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
         }
     };
     let (position, voters) = (POSITION.get_u64(entry), VOTERS.get_u64(entry) | voter.bit);
+    if VOTERS.get_u64(entry).count_ones() == voter.liars_max {
+        entry = TIME.set_u64(entry, now);
+        if position > ATTESTED.get_u64(log) {
+            log = ATTESTED_AT.set_u64(ATTESTED.set_u64(log, position), now);
+        }
+    }
     frame.store(THINGS_ADDRESS, entry_slot, VOTERS.set_u64(entry, voters))?;
     frame.store(THINGS_ADDRESS, cursor_slot, U256::from(position))?;
-    let time_ms = if voters.count_ones() != voter.quorum {
+    let counted = if voters.count_ones() != voter.quorum {
         None
     } else if position < COUNTED.get_u64(log) {
-        Some(COUNTED_AT.get_u64(log).saturating_mul(1_000).saturating_sub(1))
+        Some(Counted { time_ms: TIME.get_u64(entry).saturating_mul(1_000).saturating_sub(1), is_late: true })
     } else {
-        log = COUNTED_AT.set_u64(COUNTED.set_u64(log, position), now);
-        Some(now.saturating_mul(1_000))
+        log = COUNTED.set_u64(log, position);
+        Some(Counted::at(now.saturating_mul(1_000)))
     };
     frame.store(THINGS_ADDRESS, slot, log)?;
-    Ok(time_ms)
+    Ok(counted)
 }
 
 fn raise_floor(log: U256, now: u64) -> U256 {
     let is_old = |time: Field| now > time.get_u64(log).saturating_add(SAME_MESSAGE_SECONDS);
-    let floor = match (is_old(COUNTED_AT), is_old(NEXT_FLOOR_AT)) {
-        (true, _) => COUNTED.get(log),
+    let floor = match (is_old(ATTESTED_AT), is_old(NEXT_FLOOR_AT)) {
+        (true, _) => ATTESTED.get(log),
         (false, true) => NEXT_FLOOR.get(log),
         (false, false) => return log,
     };
-    NEXT_FLOOR_AT.set_u64(NEXT_FLOOR.set(FLOOR.set(log, floor), COUNTED.get(log)), now)
+    NEXT_FLOOR_AT.set_u64(NEXT_FLOOR.set(FLOOR.set(log, floor), ATTESTED.get(log)), now)
 }
 
 fn older(entries: U256, index: u64) -> U256 {

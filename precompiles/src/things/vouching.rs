@@ -14,7 +14,7 @@
 use super::{
     IThings, Result, Voucher,
     entry::{Thing, VOTES},
-    quorum::{self, Voter},
+    quorum::{self, Counted, Voter},
 };
 use crate::{
     Frame,
@@ -36,14 +36,14 @@ pub(super) fn voter(frame: &mut Frame<'_>, thing: &Thing) -> Result<Option<Voter
     Voter::among(frame, &gateways)
 }
 
-/// Takes a gateway's word for a message. If it counts by that, its time, unix milliseconds.
+/// Takes a gateway's word for a message. `None`: it does not count by that.
 pub(super) fn vote(
     frame: &mut Frame<'_>,
     (thing, voter): (&Thing, Voter),
     (message, payload_hash): (&IThings::Message, B256),
-) -> Result<Option<u64>> {
+) -> Result<Option<Counted>> {
     if voter.quorum == 1 {
-        return Ok(Some(message.observedAtMs));
+        return Ok(Some(Counted::at(message.observedAtMs)));
     }
     let votes = frame.mapping_of(offset(thing.slot, VOTES), U256::from(thing.generation()))?;
     let said = frame.mapping(word(payload_hash), message.mappingId)?;
@@ -57,5 +57,5 @@ pub(super) fn vote(
     let others = if is_recent && SAID.get_u64(known) & voter.bit == 0 { SAID.get_u64(known) } else { 0 };
     let said_by = SAID.set_u64(U256::ZERO, others | voter.bit);
     frame.store(THINGS_ADDRESS, slot, TIME.set_u64(LIST.set_u64(said_by, list), now))?;
-    Ok((others == 0).then_some(message.observedAtMs))
+    Ok((others == 0).then_some(Counted::at(message.observedAtMs)))
 }

@@ -195,7 +195,7 @@ async fn watch_and_try_say_which_value_is_left_out_and_why() -> eyre::Result<()>
         text.contains("21.5") && text.lines().any(|line| line.contains("left out") && line.contains("250"))
     };
     retain(&plant, "t/1", payload);
-    let tried = plant.run(&format!("gateway try BROKER/t/1 {JSON}"))?;
+    let tried = plant.run(&format!("gateway try BROKER/t/{{{{N}}}} {JSON}"))?;
     assert!(tells(&tried), "{tried}");
     plant.run(&format!("fleet add urn:example:{{{{N}}}} --mqtt BROKER/t/{{{{N}}}} --admit 1 {JSON}"))?;
     let file = folder.path().join("watched");

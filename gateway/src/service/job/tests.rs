@@ -58,15 +58,15 @@ impl World {
     fn end(&mut self, gateway: usize, attempt: u32, outcome: &Outcome) {
         let (key, id) = (self.keys[gateway].clone(), self.jobs[gateway].request.request_id);
         self.jobs[gateway].attempt_done(attempt, outcome, |code, result| {
-            Word::sign(&key, 1, (id, attempt), (code, result), u64::from(attempt))
+            AnswerMessage::sign(&key, 1, (id, attempt), (code, result), u64::from(attempt))
         });
     }
 
-    fn tell_all(&mut self, from: usize, word: &Word) {
+    fn tell_all(&mut self, from: usize, answer: &AnswerMessage) {
         let gateway = self.keys[from].address();
         for (index, job) in self.jobs.iter_mut().enumerate() {
             if index != from {
-                job.hear(gateway, word.clone());
+                job.hear(gateway, answer.clone());
             }
         }
     }
@@ -75,8 +75,8 @@ impl World {
     fn all_speak(&mut self, seconds: u64) {
         for (from, actions) in self.actions(seconds).into_iter().enumerate() {
             for action in actions {
-                if let Action::Speak(word) = action {
-                    self.tell_all(from, &word);
+                if let Action::Speak(answer) = action {
+                    self.tell_all(from, &answer);
                 }
             }
         }
@@ -151,8 +151,8 @@ fn who_carried_it_out_reports_and_another_takes_over_on_silence() {
     world.end(executor, attempt, &result(b"done"));
     let mut actions = world.actions(1);
     assert_eq!(reports(&actions), [(executor, 0)]);
-    let Action::Speak(word) = actions[executor].remove(0) else { panic!("it tells the others first") };
-    world.tell_all(executor, &word);
+    let Action::Speak(answer) = actions[executor].remove(0) else { panic!("it tells the others first") };
+    world.tell_all(executor, &answer);
     assert!(reports(&world.actions(2)).is_empty());
     let later: Vec<_> = (3..10).flat_map(|seconds| reports(&world.actions(seconds))).collect();
     assert_eq!(later.len(), 1, "the next in rotation, once: {later:?}");
@@ -169,8 +169,8 @@ fn all_gateways_fetch_what_must_be_identical_and_one_reports() {
     let spoken = world.actions(1);
     assert!(reports(&spoken).is_empty(), "nobody knows of the others yet");
     for (from, actions) in spoken.iter().enumerate().take(3) {
-        let Action::Speak(word) = &actions[0] else { panic!("{actions:?}") };
-        world.tell_all(from, word);
+        let Action::Speak(answer) = &actions[0] else { panic!("{actions:?}") };
+        world.tell_all(from, answer);
     }
     let all: Vec<_> = (1..4).flat_map(|seconds| reports(&world.actions(seconds))).collect();
     assert_eq!(all.len(), 1, "{all:?}");
@@ -202,9 +202,9 @@ fn who_hears_only_what_the_chain_refuses_reads_for_itself_but_repeats_no_command
     for (operation, tries) in [(RequestOperation::ReadProperty, true), (RequestOperation::InvokeAction, false)] {
         let mut world = World::new(Agreement::Gateway, 16, 2);
         world.jobs[1].request.operation = operation;
-        let word = (0, Bytes::from_static(b"made up"));
-        let word = Word::sign(&world.keys[0], 1, (U256::from(11), 1), word, 7).unwrap();
-        world.tell_all(0, &word);
+        let answer = (0, Bytes::from_static(b"made up"));
+        let answer = AnswerMessage::sign(&world.keys[0], 1, (U256::from(11), 1), answer, 7).unwrap();
+        world.tell_all(0, &answer);
         let mut all = (0..40_000).step_by(5).flat_map(|seconds| world.tries(seconds));
         assert_eq!(all.any(|(gateway, _)| gateway == 1), tries, "{operation:?}");
     }
@@ -355,7 +355,7 @@ fn commands_to_a_thing_which_signs_are_left_to_those_whose_turn_it_is() {
     world.end(first, 1, &offline());
     world.all_speak(1);
     assert!((2..60).all(|seconds| world.tries(seconds).is_empty()));
-    assert!((2..60).all(|seconds| reports(&world.actions(seconds)).is_empty()), "one word of four says nothing");
+    assert!((2..60).all(|seconds| reports(&world.actions(seconds)).is_empty()), "one answer of four says nothing");
 }
 
 #[test]
@@ -370,16 +370,16 @@ fn a_lost_attempt_is_made_again_in_the_same_window() {
 fn words_of_strangers_of_impossible_attempts_and_old_ones_do_not_count() {
     let mut world = World::new(Agreement::Gateway, 2, 2);
     let stranger = PrivateKeySigner::from_bytes(&B256::repeat_byte(9)).unwrap();
-    let word = |key: &PrivateKeySigner, attempt, bytes: &'static [u8]| {
-        Word::sign(key, 1, (U256::from(11), attempt), (0, Bytes::from_static(bytes)), 7).unwrap()
+    let answer = |key: &PrivateKeySigner, attempt, bytes: &'static [u8]| {
+        AnswerMessage::sign(key, 1, (U256::from(11), attempt), (0, Bytes::from_static(bytes)), 7).unwrap()
     };
     let (own, other) = (world.keys[0].clone(), world.keys[1].clone());
     let job = &mut world.jobs[0];
-    job.hear(stranger.address(), word(&stranger, 1, b"x"));
-    job.hear(other.address(), word(&other, 3, b"x"));
-    assert!(job.words.is_empty());
-    job.hear(other.address(), word(&other, 2, b"new"));
-    job.hear(other.address(), word(&other, 1, b"old"));
-    assert_eq!(job.words[&other.address()].result, Bytes::from_static(b"new"));
-    assert!(!job.words.contains_key(&own.address()));
+    job.hear(stranger.address(), answer(&stranger, 1, b"x"));
+    job.hear(other.address(), answer(&other, 3, b"x"));
+    assert!(job.answers.is_empty());
+    job.hear(other.address(), answer(&other, 2, b"new"));
+    job.hear(other.address(), answer(&other, 1, b"old"));
+    assert_eq!(job.answers[&other.address()].result, Bytes::from_static(b"new"));
+    assert!(!job.answers.contains_key(&own.address()));
 }

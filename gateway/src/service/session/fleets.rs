@@ -17,7 +17,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX};
-use pervade_contracts::{IThings, fleet};
+use pervade_contracts::{IThings, OFFLINE_MAPPING, fleet};
 use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
@@ -121,6 +121,8 @@ impl Session {
             if let Some(newcomer) = fleets.newcomers.get_mut(&arrived.thing) {
                 newcomer.messages.push(arrived);
                 fleets.held = fleets.held.saturating_add(1);
+            } else if instance.fleet.is_zero() && arrived.mapping == OFFLINE_MAPPING {
+                arrived.receipt.accept();
             } else if instance.fleet.is_zero() {
                 let values: BTreeMap<_, _> = arrived.variables.iter().cloned().collect();
                 let admits = |rule: &IThings::admissionOfReturn| rule.places > 0 && id.starts_with(&rule.prefix);

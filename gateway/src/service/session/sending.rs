@@ -1,10 +1,10 @@
-//! What the gateway tells: its words to other gateways, its transactions to the chain.
+//! What the gateway tells: its answers to other gateways, its transactions to the chain.
 use super::{Purpose, Session, Work};
 use crate::{
     GatewayError,
     service::{
-        agreement::Settlement, funds::Funds, limits::IN_FLIGHT_REQUESTS_MAX, status::count_report, transactions::Call,
-        word::Word,
+        agreement::Settlement, answer::AnswerMessage, funds::Funds, limits::IN_FLIGHT_REQUESTS_MAX,
+        status::count_report, transactions::Call,
     },
 };
 use alloy_primitives::{Bytes, U256};
@@ -15,10 +15,10 @@ use pervade_contracts::{Custody, IThings, digest};
 use std::time::Instant;
 
 impl Session {
-    pub(super) async fn speak(&self, word: &Word) -> Result<(), GatewayError> {
-        match self.chain.speak(&word.encode()).await {
+    pub(super) async fn speak(&self, answer: &AnswerMessage) -> Result<(), GatewayError> {
+        match self.chain.speak(&answer.encode()).await {
             Err(GatewayError::Refused { message, .. }) => {
-                tracing::info!(request = %word.request, reason = message, "the node does not take an answer");
+                tracing::info!(request = %answer.request, reason = message, "the node does not take an answer");
                 Ok(())
             }
             told => told,

@@ -37,9 +37,9 @@ pub struct TryArgs {
     /// What the gateway may reach besides: mqtt://localhost/plant, with all below it
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
     pub allow: Vec<String>,
-    /// What to do
-    #[arg(long, value_name = "OPERATION", value_enum, default_value_t = Trial::Read)]
-    pub operation: Trial,
+    /// What to do (without it: read; observe for a topic or a Thing Model)
+    #[arg(long, value_name = "OPERATION", value_enum)]
+    pub operation: Option<Trial>,
     /// Input as a request has it: {"uriVariables": {...}, "data": ...}
     #[arg(long, value_name = "JSON", default_value = "")]
     pub input: String,
@@ -97,7 +97,8 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
         .map_err(|error| NodeError::Mapping { file: args.description.clone(), reason: error.to_string() })?;
     let thing = Thing::parse(text.as_bytes()).map_err(failed)?.with_origin(pervade_gateway::Origin::Operator);
     let input = Input::parse(args.input.as_bytes()).map_err(failed)?;
-    let operation = Operation::from(args.operation);
+    let is_heard = thing.is_model() || url.is_some_and(|url| url.starts_with("mqtt"));
+    let operation = Operation::from(args.operation.unwrap_or(if is_heard { Trial::Observe } else { Trial::Read }));
     let (target, address) =
         Box::pin(bindings.locate(&thing, operation, &args.affordance, &input)).await.map_err(failed)?;
     println!("form       {target}, allowed, at {address}");

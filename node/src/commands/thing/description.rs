@@ -52,9 +52,10 @@ pub(super) fn of_source(id: &str, source: &Source<'_>, mapping: Option<B256>) ->
     description.to_string()
 }
 
-/// The description that `pervade thing add` makes of an address alone.
+/// The description that `pervade thing add` or `fleet add` makes of an address alone.
 pub(in crate::commands) fn of_url(url: &str, property: &str) -> String {
-    of_source("urn:example:thing", &Source { url, property, has_login: false, cipher: None }, None)
+    let id = if is_fleet(url) || url.contains('+') { "urn:example:{{THING}}" } else { "urn:example:thing" };
+    of_source(id, &Source { url, property, has_login: false, cipher: None }, None)
 }
 
 /// A description as it is, with a mapping for all that it lets follow and that names none.

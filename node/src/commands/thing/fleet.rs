@@ -21,8 +21,10 @@ use std::collections::BTreeMap;
 /// What to do with fleets. `pervade thing watch`, `grant` and `remove` take them, too.
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
-    /// Registers a fleet; again to change it. Id and topic have placeholders: 'urn:example:{{EUI}}' --mqtt 'mqtt://broker/up/{{EUI}}'
+    /// Registers a fleet; again, with all its flags, to change it. Id and topic have placeholders: 'urn:example:{{EUI}}' --mqtt 'mqtt://broker/up/{{EUI}}'
     Add(Box<FleetArgs>),
+    /// Lets the gateways enroll devices when they first speak
+    Admit(AdmitArgs),
     /// Adds devices to a fleet, or changes their values
     Enroll(EnrollArgs),
     /// Shows a fleet, its devices, and those that wait to be enrolled
@@ -41,6 +43,23 @@ pub struct FleetArgs {
     /// Only devices whose ids begin with this
     #[arg(long, value_name = "TEXT", requires = "admit")]
     pub admit_prefix: Option<String>,
+}
+
+/// Which new devices a fleet takes from now on.
+#[derive(Debug, Args)]
+pub struct AdmitArgs {
+    /// The fleet's id, or 0x and 64 digits: its name on the chain
+    #[arg(value_name = "FLEET")]
+    pub fleet: String,
+    /// How many more; with 0 all wait for `pervade fleet enroll`
+    #[arg(value_name = "COUNT")]
+    pub count: u32,
+    /// Only devices whose ids begin with this
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    pub prefix: String,
+    /// The fleet's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
 }
 
 /// Devices of a fleet.
@@ -68,6 +87,14 @@ pub fn run(command: FleetCommand) -> Result<(), NodeError> {
     crate::commands::block_on(async {
         match command {
             FleetCommand::Add(args) => add(&args).await,
+            FleetCommand::Admit(args) => {
+                let account = Account::open(&args.account).await?;
+                let known = find(&account, &args.fleet).await?;
+                check_prefix(&known.id, &args.prefix)?;
+                let call = IThings::setAdmissionCall { fleet: known.thing, places: args.count, prefix: args.prefix };
+                account.send(THINGS_ADDRESS, &call).await?;
+                show_admission(&account.node, known.thing).await
+            }
             FleetCommand::Enroll(args) => enroll(&args).await,
             FleetCommand::Show(args) => show(&args).await,
         }
@@ -76,6 +103,7 @@ pub fn run(command: FleetCommand) -> Result<(), NodeError> {
 
 async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     check_placeholders(&args.thing)?;
+    check_prefix(&args.thing.id, args.admit_prefix.as_deref().unwrap_or_default())?;
     let (account, fleet) = add::describe_and_register(&args.thing).await?;
     if let Some(places) = args.admit {
         let prefix = args.admit_prefix.clone().unwrap_or_default();
@@ -87,6 +115,24 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     Ok(())
 }
 
+async fn find(account: &Account, id: &str) -> Result<names::Thing, NodeError> {
+    let name = names::find(&account.node, id, Some(account.address())).await?;
+    let known = names::get(&account.node, name).await?.filter(|known| names::is_fleet(&known.id));
+    known.ok_or_else(|| account.node.wrong(format!("no fleet is registered as {id}")))
+}
+
+/// What all ids of a fleet begin with.
+fn stem(id: &str) -> &str {
+    fleet::split_placeholder(id).map_or(id, |(before, ..)| before)
+}
+
+fn check_prefix(id: &str, prefix: &str) -> Result<(), NodeError> {
+    if prefix.starts_with(stem(id)) || stem(id).starts_with(prefix) {
+        return Ok(());
+    }
+    Err(NodeError::Setting { setting: "prefix", reason: format!("is the start of a whole id: {}{prefix}", stem(id)) })
+}
+
 fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
     let refuse = |setting, reason: String| Err(NodeError::Setting { setting, reason });
     let of_id = fleet::variables(&args.id, "");
@@ -96,6 +142,10 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
     if args.amqp.is_some() {
         return refuse("amqp", "is for single things: a fleet is followed over MQTT".into());
     }
+    let is_unclear = |level: &str| level.contains('#') || level.matches("{{").count() > 1;
+    if args.mqtt.as_ref().is_some_and(|url| url.split('/').any(is_unclear)) {
+        return refuse("mqtt", "may have + or one placeholder in each level of the topic, and no #".into());
+    }
     match args.mqtt.as_ref().and_then(|url| of_id.iter().find(|name| !fleet::variables("", url).contains(name))) {
         Some(name) => refuse("mqtt", format!("must have {{{{{name}}}}} in the topic, as the id has")),
         None => Ok(()),
@@ -104,9 +154,8 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
 
 async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let name = names::find(&account.node, &args.fleet, Some(account.address())).await?;
-    let known = names::get(&account.node, name).await?.filter(|known| names::is_fleet(&known.id));
-    let known = known.ok_or_else(|| account.node.wrong(format!("no fleet is registered as {}", args.fleet)))?;
+    let known = find(&account, &args.fleet).await?;
+    let name = known.thing;
     let variables = fleet::variables(&known.id, &known.description);
     let mut devices: Vec<_> = args.devices.iter().map(|text| parse(text, &variables)).collect();
     if args.waiting {
@@ -115,7 +164,7 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     let mut checked = Vec::new();
     for device in devices {
         let wrong = |reason| NodeError::Setting { setting: "device", reason: format!("{device:?}: {reason}") };
-        if !device.keys().eq(&variables) {
+        if !device.keys().eq(&variables) || device.values().any(|value| value.starts_with(stem(&known.id))) {
             return Err(wrong(format!("write it as {}=VALUE", variables.join("=VALUE,"))));
         }
         let id = fleet::instance_id(&known.id, &Vec::from_iter(&device)).map_err(wrong)?;
@@ -145,6 +194,7 @@ async fn show(args: &NameArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
     let name = show::show(args).await?;
     show_admission(&node, name).await?;
+    super::watch::troubles(&node, name).await?.news(&Default::default()).iter().for_each(|line| say("trouble", line));
     for device in names::registered(&node, "").await?.iter().filter(|thing| thing.fleet == Some(name)) {
         say("device", &format!("{}  {}", device.thing, device.id));
     }

@@ -18,11 +18,13 @@ const DAY_SECONDS: u64 = 86_400;
 
 /// What the node's own gateway cannot do for a thing.
 #[derive(Default, PartialEq)]
-struct Troubles {
+pub(super) struct Troubles {
     /// Messages that it could not bring to the chain, by reason.
     refused: BTreeMap<String, u64>,
     /// Why it does not hear a property or an event, by its name.
     unheard: BTreeMap<String, String>,
+    /// Ids of a fleet's devices that are not enrolled.
+    waiting: BTreeSet<String>,
 }
 
 /// Prints each value with its time and who vouched for it, until it is interrupted.
@@ -45,6 +47,7 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
     loop {
         let now = troubles(&node, source).await?;
         now.news(&known).iter().for_each(|line| println!("{line}"));
+        now.waiting.difference(&known.waiting).for_each(|id| println!("{id} waits for `pervade fleet enroll`"));
         known = now;
         tokio::time::sleep(PERIOD).await;
         let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
@@ -73,6 +76,12 @@ async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec
         cursor = page["next"].clone();
         if cursor.is_null() {
             lines.extend(refused::between(node, thing, (from, to)).await?);
+            let topics = [IThings::PresenceChanged::SIGNATURE_HASH, thing];
+            let filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "fromBlock": U64::from(from), "toBlock": U64::from(to) });
+            for log in node.call::<Vec<names::Log>>("eth_getLogs", json!([filter])).await? {
+                let is_offline = IThings::PresenceChanged::abi_decode_data(&log.data).is_ok_and(|(offline,)| offline);
+                lines.push(if is_offline { "offline: its values are stale" } else { "online again" }.to_owned());
+            }
             return Ok(lines);
         }
     }
@@ -117,7 +126,7 @@ fn advice(description: &str) -> Option<&'static str> {
     (!description.contains(MAPPING_TERM)).then_some(advice)
 }
 
-async fn troubles(node: &Remote, thing: B256) -> Result<Troubles, NodeError> {
+pub(super) async fn troubles(node: &Remote, thing: B256) -> Result<Troubles, NodeError> {
     let status: Value = node.call("pervade_gatewayStatus", json!([])).await?;
     Ok(Troubles::of(&status, thing))
 }
@@ -130,7 +139,9 @@ impl Troubles {
             all.filter(move |one| one["thing"].as_str().and_then(|text| text.parse().ok()) == Some(thing))
         };
         let text = |one: &Value, member: &str| one[member].as_str().unwrap_or_default().to_owned();
+        let waiting = status["waiting"].as_object().into_iter().flat_map(|all| all.values());
         Self {
+            waiting: waiting.filter(|one| one["fleet"] == json!(thing)).map(|one| text(one, "id")).collect(),
             refused: own("refusals")
                 .map(|one| (text(one, "reason"), one["messages"].as_u64().unwrap_or_default()))
                 .collect(),
@@ -139,7 +150,7 @@ impl Troubles {
     }
 
     /// What was not so before.
-    fn news(&self, before: &Self) -> Vec<String> {
+    pub(super) fn news(&self, before: &Self) -> Vec<String> {
         let refused = self.refused.iter().filter(|(reason, messages)| before.refused.get(*reason) != Some(*messages));
         let unheard = self.unheard.iter().filter(|(name, reason)| before.unheard.get(*name) != Some(*reason));
         let unheard = unheard.map(|(name, reason)| format!("the gateway does not hear {name}: {reason}"));

@@ -254,6 +254,34 @@ fn each_message_counts_once_and_the_last_is_the_latest_whatever_a_liar_says_and_
 }
 
 #[test]
+fn a_liar_who_completes_later_messages_first_brings_no_old_value_and_no_death_back() {
+    let mut harness = harness();
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let thing = sensor(&mut harness, &GATEWAYS, Voucher::Gateways);
+    let said = [(mapping, r#"{"t": 11}"#), (OFFLINE_MAPPING, ""), (mapping, r#"{"t": 22}"#), (B256::ZERO, "open")];
+    for (place, first) in [(0, 0), (1, 0), (3, 2), (2, 0)] {
+        for (mapping, payload) in &said[first..] {
+            vouch(&mut harness, GATEWAYS[place], &message(thing, *mapping, payload));
+            harness.next_block(2);
+        }
+    }
+    assert_eq!(latest(&mut harness, thing, model).unwrap().0, 220);
+    assert!(!send(&mut harness, OTHER, &IThings::isOfflineCall { thing }).unwrap());
+}
+
+#[test]
+fn votes_that_did_not_suffice_end_after_a_minute() {
+    for (pause, counts) in [(SAME_MESSAGE_SECONDS, true), (SAME_MESSAGE_SECONDS + 1, false)] {
+        let mut harness = harness();
+        let open = message(sensor(&mut harness, &GATEWAYS, Voucher::Gateways), B256::ZERO, "open");
+        vouch(&mut harness, GATEWAYS[0], &open);
+        vouch(&mut harness, GATEWAYS[1], &open);
+        harness.next_block(pause);
+        assert_eq!(vouch(&mut harness, GATEWAYS[3], &open).1.is_some(), counts);
+    }
+}
+
+#[test]
 fn a_gateway_that_has_missed_messages_counts_again_after_a_minute() {
     for (pause, counts) in [(SAME_MESSAGE_SECONDS, false), (SAME_MESSAGE_SECONDS + 1, true)] {
         let mut harness = harness();

@@ -1,4 +1,4 @@
-//! [`Word`]: what one gateway says about a request, as gateways tell each other.
+//! [`AnswerMessage`]: what one gateway says about a request, as gateways tell each other.
 //!
 //! ```text
 //! offset  bytes
@@ -11,7 +11,6 @@
 //! 112     n      result; for Median abi.encode(int256, int8)
 //! ```
 //! Numbers are big-endian. Who signed follows from the signature.
-use super::agreement::NO_AGREEMENT;
 use crate::FailureCode;
 use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
@@ -19,6 +18,8 @@ use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX};
 use pervade_contracts::{Answer, SignedAnswer, digest};
 
+/// Failure code: no group of gateways that say the same can exceed two thirds.
+pub(crate) const NO_AGREEMENT: u16 = 6;
 const VERSION: u8 = 1;
 const SIGNATURE_BYTES: usize = 65;
 /// The last failure code that there is.
@@ -28,7 +29,7 @@ const HEAD_BYTES: usize = 1 + 32 + 4 + 2 + 8 + SIGNATURE_BYTES;
 
 /// What one gateway says about a request, signed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Word {
+pub struct AnswerMessage {
     /// The request.
     pub request: U256,
     /// The attempt that it comes of, from 1.
@@ -43,7 +44,7 @@ pub struct Word {
     pub signature: Bytes,
 }
 
-impl Word {
+impl AnswerMessage {
     /// Signs. `None` if the key cannot, which a key in memory always can.
     pub(crate) fn sign(
         key: &PrivateKeySigner,
@@ -52,10 +53,10 @@ impl Word {
         (code, result): (u16, Bytes),
         observed_at_ms: u64,
     ) -> Option<Self> {
-        let mut word = Self { request, attempt, code, result, observed_at_ms, signature: Bytes::new() };
-        let signature = key.sign_hash_sync(&word.digest(chain_id)).ok()?;
-        word.signature = signature.as_bytes().to_vec().into();
-        Some(word)
+        let mut answer = Self { request, attempt, code, result, observed_at_ms, signature: Bytes::new() };
+        let signature = key.sign_hash_sync(&answer.digest(chain_id)).ok()?;
+        answer.signature = signature.as_bytes().to_vec().into();
+        Some(answer)
     }
 
     /// Reads a message; `None` if it is none.
@@ -121,8 +122,8 @@ impl Word {
         signature.recover_address_from_prehash(&self.digest(chain_id)).ok()
     }
 
-    /// Whether the chain can take it at a time, Unix milliseconds: one word that it refuses spoils the proof that has it. That
-    /// there is no agreement follows from all words, and is no gateway's own.
+    /// Whether the chain can take it at a time, Unix milliseconds: one answer that it refuses spoils the proof that has it. That
+    /// there is no agreement follows from all answers, and is no gateway's own.
     pub fn may_count(&self, now_ms: u64) -> bool {
         let is_code = self.code <= CODE_MAX && self.code != NO_AGREEMENT;
         is_code && self.observed_at_ms <= now_ms.saturating_add(OBSERVED_AHEAD_MS_MAX)
@@ -150,13 +151,14 @@ mod tests {
         PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap()
     }
 
-    fn word(result: &[u8]) -> Word {
-        Word::sign(&key(), 1337, (U256::from(5), 2), (0, Bytes::copy_from_slice(result)), 1_700_000_000_123).unwrap()
+    fn answer(result: &[u8]) -> AnswerMessage {
+        AnswerMessage::sign(&key(), 1337, (U256::from(5), 2), (0, Bytes::copy_from_slice(result)), 1_700_000_000_123)
+            .unwrap()
     }
 
     #[test]
     fn the_bytes_are_as_drawn() {
-        let message = word(b"42").encode();
+        let message = answer(b"42").encode();
         let head = "01\
             0000000000000000000000000000000000000000000000000000000000000005\
             00000002\
@@ -169,44 +171,44 @@ mod tests {
 
     #[test]
     fn a_word_is_read_back_and_says_who_signed_it_on_which_chain() {
-        let word = word(b"42");
-        let read = Word::decode(&word.encode()).unwrap();
-        assert_eq!(read, word);
+        let answer = answer(b"42");
+        let read = AnswerMessage::decode(&answer.encode()).unwrap();
+        assert_eq!(read, answer);
         assert_eq!(read.signer(1337), Some(key().address()));
         assert_ne!(read.signer(1338), Some(key().address()));
-        let other = Word { attempt: 3, ..read };
+        let other = AnswerMessage { attempt: 3, ..read };
         assert_ne!(other.signer(1337), Some(key().address()));
     }
 
     #[test]
     fn results_are_taken_at_the_limit_and_refused_one_past_it() {
-        let encoded = |bytes: usize| word(&vec![1; bytes]).encode();
-        assert!(Word::decode(&encoded(PAYLOAD_BYTES_MAX)).is_some());
-        assert!(Word::decode(&encoded(PAYLOAD_BYTES_MAX + 1)).is_none());
+        let encoded = |bytes: usize| answer(&vec![1; bytes]).encode();
+        assert!(AnswerMessage::decode(&encoded(PAYLOAD_BYTES_MAX)).is_some());
+        assert!(AnswerMessage::decode(&encoded(PAYLOAD_BYTES_MAX + 1)).is_none());
     }
 
     #[test]
     fn words_from_the_future_or_with_codes_that_no_gateway_has_do_not_count() {
-        let word = word(b"");
-        let (at, now) = (word.observed_at_ms, word.observed_at_ms - OBSERVED_AHEAD_MS_MAX);
-        assert!(word.may_count(now) && word.may_count(at) && !word.may_count(now - 1));
-        assert!(!Word { observed_at_ms: u64::MAX, ..word.clone() }.may_count(at));
-        let counts = |code| Word { code, ..word.clone() }.may_count(at);
+        let answer = answer(b"");
+        let (at, now) = (answer.observed_at_ms, answer.observed_at_ms - OBSERVED_AHEAD_MS_MAX);
+        assert!(answer.may_count(now) && answer.may_count(at) && !answer.may_count(now - 1));
+        assert!(!AnswerMessage { observed_at_ms: u64::MAX, ..answer.clone() }.may_count(at));
+        let counts = |code| AnswerMessage { code, ..answer.clone() }.may_count(at);
         let codes: Vec<u16> = (0..=300).filter(|code| counts(*code)).collect();
         assert_eq!(codes, [0, 1, 2, 3, 4, 5, 7, 8, 9]);
     }
 
     #[test]
     fn what_is_no_word_is_refused() {
-        let message = word(b"42").encode();
+        let message = answer(b"42").encode();
         for end in 0..HEAD_BYTES {
-            assert!(Word::decode(&message[..end]).is_none(), "{end} bytes");
+            assert!(AnswerMessage::decode(&message[..end]).is_none(), "{end} bytes");
         }
         let mut failed_with_result = message.to_vec();
         failed_with_result[38] = 1;
-        assert!(Word::decode(&failed_with_result).is_none());
+        assert!(AnswerMessage::decode(&failed_with_result).is_none());
         let mut other_version = message.to_vec();
         other_version[0] = 2;
-        assert!(Word::decode(&other_version).is_none());
+        assert!(AnswerMessage::decode(&other_version).is_none());
     }
 }
