@@ -66,9 +66,9 @@
 
 mod action;
 mod core;
+mod equivocation;
 mod error;
 mod event;
-mod evidence;
 mod files;
 mod gossip;
 pub mod log;
@@ -93,9 +93,9 @@ pub use pervade_light::{
 };
 
 pub use action::{Action, BlockSource, Offence, Verdict};
+pub use equivocation::{EVIDENCE_BYTES_MAX, EVIDENCE_PER_VALIDATOR_MAX, Equivocation};
 pub use error::ConsensusError;
 pub use event::{BlockVerdict, Event, Now, StartHeight, Topic};
-pub use evidence::{EVIDENCE_BYTES_MAX, EVIDENCE_PER_VALIDATOR_MAX, Equivocation};
 pub use files::{ConsensusFiles, FileStore, FolderStore, MemoryStore, MissingRecord, Recovered, SECTOR_BYTES};
 pub use gossip::{CONSENSUS_MESSAGE_BYTES_MAX, PART_MESSAGE_BYTES_MAX};
 pub use machine::{Machine, MachineStatus, Settings};

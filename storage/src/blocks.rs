@@ -1,6 +1,7 @@
 //! Reading blocks, transactions and receipts.
 use crate::{
     Block, Receipt, RecoveredBlock, Storage, StorageError, Transaction, TransactionLocation,
+    backend::Database,
     codec::{
         block::{decode_body, decode_header, decode_header_prefix, decode_location, decode_transaction_count},
         chunk::{CHUNK_ENTRIES, ChunkReader, decode_receipt, decode_transaction},
@@ -8,7 +9,6 @@ use crate::{
         meta::decode_u64,
     },
     columns::Column,
-    database::Database,
 };
 use alloy_consensus::{BlockBody, Header};
 use alloy_primitives::{Address, B256, U256};

@@ -6,6 +6,7 @@
 //! ```
 use crate::{
     ExecutedBlock, RecoveredBlock, Storage, StorageError, TransactionLocation,
+    backend::Batch,
     codec::{
         block::{encode_body, encode_header, encode_location},
         chunk::{CHUNK_ENTRIES, ChunkWriter, encode_receipt, encode_transaction},
@@ -13,12 +14,11 @@ use crate::{
         meta,
     },
     columns::Column,
-    database::Batch,
     log_index,
     overlay::Tip,
     recent::RecentBlock,
     seal::{put_seal, validator_change},
-    store::{Committing, Store},
+    shared::{Committing, Store},
 };
 use alloy_primitives::{B256, Bytes};
 use crossbeam_channel::TrySendError;

@@ -17,10 +17,10 @@ pub use names::{ContentPlace, ContentSlots};
 
 use crate::{
     StateChanges, StateView, StorageError,
+    backend::{Batch, Database, Purpose},
     codec::key::{KIND_CONTENT_REF, StateKey},
     codec::meta::decode_u64,
     columns::Column,
-    database::{Batch, Database, Purpose},
     update::StorageDiff,
 };
 use alloy_primitives::{Address, B256, Bytes, U256};

@@ -4,6 +4,7 @@
 //! many there are. The marker `genesis` is written last, with a sync: a directory without it is not finished.
 use crate::{
     Account, Block, ExecutedBlock, RecoveredBlock, StateUpdate, StorageError,
+    backend::{Batch, Database},
     codec::{
         FORMAT_VERSION,
         account::{account_leaf, encode_account, encode_slot, slot_leaf},
@@ -12,7 +13,6 @@ use crate::{
     },
     columns::Column,
     commit::put_block,
-    database::{Batch, Database},
     trie::{NodeReader, update_trie},
 };
 use alloy_consensus::{BlockBody, constants::KECCAK_EMPTY};

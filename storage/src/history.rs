@@ -10,6 +10,7 @@
 //! reads the current record *first* needs no snapshot: if a block after N was written in between, its entry is there.
 use crate::{
     StateUpdate, StorageError,
+    backend::{Batch, Database, Purpose},
     codec::{
         account::{encode_account, encode_slot},
         key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, StateKey, block_key},
@@ -17,7 +18,6 @@ use crate::{
     },
     columns::Column,
     content::{self, FreedContent, REFERENCE},
-    database::{Batch, Database, Purpose},
 };
 use alloy_primitives::U256;
 use std::{collections::BTreeSet, sync::Arc};

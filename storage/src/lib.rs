@@ -39,6 +39,7 @@
 )]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod backend;
 mod bell;
 mod block;
 mod blocks;
@@ -47,7 +48,6 @@ mod codec;
 mod columns;
 mod commit;
 mod content;
-mod database;
 mod direction;
 mod error;
 mod genesis;
@@ -66,9 +66,9 @@ mod receipt;
 mod recent;
 mod records;
 mod seal;
+mod shared;
 mod snapshot;
 mod storage;
-mod store;
 pub mod trie;
 mod unwind;
 mod update;

@@ -5,9 +5,9 @@
 //! the conjunction leaps from one candidate to the next. Nothing is read of blocks that cannot match.
 use crate::{
     Direction, LogFilter, Receipt, Storage, StorageError,
+    backend::{Database, Purpose},
     codec::key::LogKey,
     columns::Column,
-    database::{Database, Purpose},
     records::Records,
 };
 use std::collections::BTreeSet;

@@ -7,10 +7,10 @@
 //! ```
 use crate::{
     StorageError,
+    backend::Batch,
     codec::{key::block_key, meta},
     columns::Column,
-    database::Batch,
-    store::Store,
+    shared::Store,
     unwind::{delete_content, delete_header},
 };
 use std::sync::atomic::Ordering;

@@ -8,14 +8,14 @@
 //! Checks, in this order: lock, format, chain, head against witness, head against its header, state against head.
 use crate::{
     HistoryMode, StorageError, StorageOptions,
+    backend::Database,
     blocks::read_block,
     codec::{FORMAT_VERSION, block::decode_header, key::block_key, meta},
     columns::{Column, block_cache, database_options},
-    database::Database,
     genesis,
     memory_disk::MemoryDisk,
     overlay::Tip,
-    store::{Markers, Store},
+    shared::{Markers, Store},
     witness::{HeadNotes, Witness},
     writer::Queue,
 };

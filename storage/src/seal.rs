@@ -3,10 +3,10 @@
 //! Certificates and evidence are opaque here. Changes of the set follow from the blocks: whoever adds a block, adds them.
 use crate::{
     ExecutedBlock, Storage, StorageError,
+    backend::{Batch, Purpose},
     codec::{Cursor, key::block_key},
     columns::Column,
-    database::{Batch, Purpose},
-    store::Store,
+    shared::Store,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, keccak256};

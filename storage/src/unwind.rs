@@ -1,6 +1,7 @@
 //! Taking blocks back: for imports of chains with side branches, and for conformance tests. Pervade itself never reorganises.
 use crate::{
     Storage, StorageError,
+    backend::{Batch, Database},
     blocks::{read_block, read_receipts},
     codec::{
         block::decode_header_prefix,
@@ -10,10 +11,9 @@ use crate::{
     },
     columns::Column,
     commit::note,
-    database::{Batch, Database},
     history, log_index, observations,
     open::read_tip,
-    store::Store,
+    shared::Store,
 };
 use std::sync::{Arc, atomic::Ordering};
 

@@ -9,7 +9,7 @@ use crate::{
     content::{self, ContentRef},
     history::{self, Past},
     overlay::Tip,
-    store::Store,
+    shared::Store,
     trie::{NodeReader, leaves_from, prove},
 };
 use alloy_consensus::{TrieAccount, constants::KECCAK_EMPTY};

@@ -14,7 +14,7 @@
 //! Only what was verified is remembered, so nobody can take another's place. What is beyond is of no use to anybody: the
 //! core counts one vote of a validator, and takes a block that two thirds want whoever else was proposed.
 use crate::{
-    evidence::EVIDENCE_PER_VALIDATOR_MAX,
+    equivocation::EVIDENCE_PER_VALIDATOR_MAX,
     gossip::RoundProofKind,
     message::{SignedProposal, SignedVote},
     parts::PartsHead,

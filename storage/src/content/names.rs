@@ -1,5 +1,5 @@
 //! Walking through what names content: a page at a time, in the order of the hashes.
-use crate::{Storage, StorageError, codec::key::decode_slot_key, columns::Column, database::Purpose};
+use crate::{Storage, StorageError, backend::Purpose, codec::key::decode_slot_key, columns::Column};
 use alloy_primitives::{Address, B256, U256};
 use std::cmp::Ordering;
 

@@ -8,6 +8,7 @@
 use super::{content, stats::keys_estimate};
 use crate::{
     Account, Storage, StorageError,
+    backend::Database,
     blocks::{read_block, read_receipts},
     codec::{
         account::{account_leaf, decode_account, decode_slot, slot_leaf},
@@ -16,10 +17,9 @@ use crate::{
         meta::decode_u64,
     },
     columns::Column,
-    database::Database,
     genesis::StoredNodes,
     logs_bloom,
-    store::Store,
+    shared::Store,
     trie::visit_leaves,
 };
 use alloy_consensus::{

@@ -8,6 +8,7 @@
 use super::check::{CheckReport, PROBLEMS_MAX};
 use crate::{
     Storage, StorageError,
+    backend::{Database, Purpose},
     codec::{
         account::decode_slot,
         key::{KIND_CONTENT_REF, decode_slot_key},
@@ -15,8 +16,7 @@ use crate::{
     },
     columns::Column,
     content::{self, ContentRef, hash_of, put_reference},
-    database::{Database, Purpose},
-    store::Store,
+    shared::Store,
 };
 use alloy_primitives::{B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::PRECOMPILE_ADDRESSES;

@@ -1,9 +1,9 @@
 //! Cutting history on request.
 use crate::{
     FreedContent, Storage, StorageError,
+    backend::handle,
     codec::{key::block_key, meta},
     columns::Column,
-    database::handle,
     history, observations, old_blocks,
 };
 use std::sync::atomic::Ordering;

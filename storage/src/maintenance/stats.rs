@@ -1,9 +1,9 @@
 //! How big the columns are.
 use crate::{
     Storage, StorageError,
+    backend::{Database, handle},
     codec::FORMAT_VERSION,
     columns::Column,
-    database::{Database, handle},
 };
 use alloy_primitives::B256;
 use rocksdb::properties;

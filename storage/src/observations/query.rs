@@ -5,9 +5,9 @@
 use super::{ObservationPosition, ObservationRecord};
 use crate::{
     Direction, Storage, StorageError,
+    backend::{Database, Purpose},
     codec::observation::{ObservationKey, decode_observation, decode_position, position_key},
     columns::Column,
-    database::{Database, Purpose},
     records::Records,
 };
 use alloy_primitives::B256;

@@ -2,6 +2,7 @@
 use super::{BindingChange, BlockObservations, ObservationPosition};
 use crate::{
     Storage, StorageError,
+    backend::{Batch, Database, Purpose},
     codec::{
         key::block_key,
         meta,
@@ -10,8 +11,7 @@ use crate::{
         },
     },
     columns::Column,
-    database::{Batch, Database, Purpose},
-    store::Store,
+    shared::Store,
 };
 use std::sync::atomic::Ordering;
 

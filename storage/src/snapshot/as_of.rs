@@ -8,11 +8,11 @@
 //! ```
 use crate::{
     StorageError,
+    backend::Purpose,
     codec::{key::StateKey, meta::decode_u64},
     columns::Column,
-    database::Purpose,
     records::Records,
-    store::Store,
+    shared::Store,
 };
 use std::sync::atomic::Ordering;
 

@@ -13,6 +13,7 @@
 use super::{KeptContent, StatePart, part::place};
 use crate::{
     ExecutedBlock, StorageError, StorageOptions,
+    backend::{Batch, Database},
     codec::{
         FORMAT_VERSION,
         account::{decode_account, decode_slot},
@@ -23,7 +24,6 @@ use crate::{
     columns::Column,
     commit::put_block,
     content::{ContentRef, has_reference, put_reference},
-    database::{Batch, Database},
     genesis, open,
     seal::put_seal,
     trie::check_part,

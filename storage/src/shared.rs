@@ -1,10 +1,10 @@
 //! [`Store`]: what the handle, the views and the background writer of one data directory share.
 use crate::{
     ExecutedBlock, StorageError, StorageOptions,
+    backend::Database,
     bell::Bell,
     codec::{block::decode_header_prefix, key::block_key},
     columns::Column,
-    database::Database,
     node_cache::NodeCache,
     observations::ObservationsState,
     overlay::Tip,
