@@ -7,8 +7,9 @@
 //! ```
 use crate::{
     BlockError,
+    context::Control,
     environment::{environment, waive_fees},
-    evm::{Control, PervadeEvm, build},
+    evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles, protocol_step},
     questions::governance::{chain_settings_in, missing_permission, permissions_in},
     requests, rewards,

@@ -38,6 +38,7 @@ mod admission;
 mod call;
 pub mod canonical;
 mod code_cache;
+mod context;
 mod environment;
 mod error;
 mod evm;
@@ -68,9 +69,10 @@ pub use call::{
     StateOverrides, call, create_access_list, estimate_gas, halt_message, revert_reason,
 };
 pub use code_cache::CODE_CACHE_BYTES_MAX;
+pub use context::{Control, PervadeContext};
 pub use environment::{is_merged, precompile_names};
 pub use error::{BlockError, ExecutionError};
-pub use evm::{Control, PervadeContext, PervadeEvm};
+pub use evm::PervadeEvm;
 pub use execute::execute_block;
 pub use executor::{BlockExecutor, BlockOutcome, TransactionError};
 pub use header::{check_transaction_form, is_merged_after, validate_block};

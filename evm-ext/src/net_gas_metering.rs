@@ -1,5 +1,5 @@
 //! SSTORE as Constantinople priced it (EIP-1283), before Petersburg took it back. revm knows no Constantinople.
-use crate::evm::PervadeContext;
+use crate::context::PervadeContext;
 use pervade_storage::StateReader;
 use revm::{
     context::CfgEnv,
@@ -76,8 +76,9 @@ fn price(slot: &SStoreResult) -> (u64, i64) {
 mod tests {
     use super::*;
     use crate::{
+        context::Control,
         environment::Environment,
-        evm::{Control, build},
+        evm::build,
         memory_state::MemoryState,
         precompiles::{PrecompileSet, Precompiles},
         state::BlockState,

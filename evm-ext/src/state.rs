@@ -362,8 +362,9 @@ impl<R: StateReader> DatabaseCommit for BlockState<R> {
 mod tests {
     use super::*;
     use crate::{
+        context::Control,
         environment::Environment,
-        evm::{Control, build},
+        evm::build,
         memory_state::MemoryState,
         precompiles::{PrecompileSet, Precompiles},
     };

@@ -8,7 +8,8 @@
 //! either way, and says in its logs how it went. Should the bookkeeping itself fail, everything is undone and the
 //! transaction fails: its work is lost, the chain goes on.
 use crate::{
-    evm::{PervadeContext, PervadeEvm},
+    context::PervadeContext,
+    evm::PervadeEvm,
     precompiles::{run_as_protocol, state_error},
     state::StateError,
     system::SystemWork,

@@ -1,6 +1,6 @@
 //! `eth_createAccessList`: the list with which a call touches nothing that is not on it.
 use super::{AccessListResult, CallEnvironment, CallRequest, halt_message, machine::Machine};
-use crate::{ExecutionError, evm::PervadeContext};
+use crate::{ExecutionError, context::PervadeContext};
 use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Address, B256, U256};
 use pervade_storage::StateReader;

@@ -1,8 +1,5 @@
 //! [`CallHandler`]: mainnet's rules without those that bind only transactions.
-use crate::{
-    evm::{PervadeContext, PervadeEvm},
-    state::StateError,
-};
+use crate::{context::PervadeContext, evm::PervadeEvm, state::StateError};
 use pervade_storage::StateReader;
 use revm::{
     Inspector,

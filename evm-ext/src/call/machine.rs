@@ -7,8 +7,9 @@ use super::{
 };
 use crate::{
     ExecutionError,
+    context::{Control, PervadeContext},
     environment::{environment, is_merged, waive_fees},
-    evm::{Control, PervadeContext, PervadeEvm, build},
+    evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles},
     state::{BlockState, StateError},
 };

@@ -1,8 +1,9 @@
 //! A chain in memory for tests of precompiles: transactions run on the real machine, one after the other.
 use super::{PrecompileSet, Precompiles, StateHost, run_as_protocol};
 use crate::{
+    context::Control,
     environment::Environment,
-    evm::{Control, PervadeEvm, build},
+    evm::{PervadeEvm, build},
     memory_state::MemoryState,
     state::BlockState,
 };

@@ -1,5 +1,5 @@
 //! [`JournalHost`]: the host of a call inside a transaction. Metered, and undone by a revert.
-use crate::{evm::PervadeContext, state::StateError};
+use crate::{context::PervadeContext, state::StateError};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, Log, LogData, U256};
 use pervade_precompiles::{PrecompileError, PrecompileHost, prices};
 use pervade_storage::StateReader;

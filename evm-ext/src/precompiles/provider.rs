@@ -1,7 +1,7 @@
 //! What revm asks for: Ethereum's precompiles of the fork, then this project's own.
 use super::{journal_host::JournalHost, state_error};
 use crate::{
-    evm::PervadeContext,
+    context::PervadeContext,
     questions::governance::fork_time_in,
     state::{BlockState, StateError},
 };
@@ -240,12 +240,7 @@ fn in_block<'a, R: StateReader>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        environment::Environment,
-        evm::{Control, build},
-        memory_state::MemoryState,
-        state::BlockState,
-    };
+    use crate::{context::Control, environment::Environment, evm::build, memory_state::MemoryState, state::BlockState};
     use alloy_primitives::{TxKind, U256, hex};
     use revm::{
         DatabaseCommit, ExecuteEvm,

@@ -7,8 +7,8 @@ use super::{
 use crate::{
     BlockError, BlockOverrides, CallOutcome, CallRequest, CallResult, ExecutionError,
     call::{CallHandler, apply_overrides, invalid_message, without_contract},
+    context::Control,
     environment::{is_merged, waive_fees},
-    evm::Control,
     execute::transaction_error,
     executor::BlockExecutor,
     header::{Governed, governed},

@@ -1,6 +1,6 @@
 //! What the calls of a simulated block log, with positions, and transfers of value as logs where they are asked for: what
 //! ERC-20 contracts log, for the chain's own coin.
-use crate::evm::PervadeContext;
+use crate::context::PervadeContext;
 use alloy_primitives::{Address, B256, Log, U256, address, b256};
 use pervade_storage::StateReader;
 use revm::{

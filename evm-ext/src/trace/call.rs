@@ -6,11 +6,7 @@ use super::{
     precompiles::{CALL_BYTES_MAX, PrecompileCalls},
     replay::{Ran, StateBefore},
 };
-use crate::{
-    CallEnvironment, CallRequest, ExecutionError,
-    call::Machine,
-    evm::{PervadeContext, PervadeEvm},
-};
+use crate::{CallEnvironment, CallRequest, ExecutionError, call::Machine, context::PervadeContext, evm::PervadeEvm};
 use alloy_rpc_types_trace::geth::{GethDebugTracingOptions, GethTrace, mux::MuxFrame};
 use pervade_storage::StateView;
 use revm::{

@@ -2,8 +2,8 @@
 use super::{TRACE_BYTES_MAX, TraceEnvironment, TraceError};
 use crate::{
     BlockError, ExecutionError,
+    context::{Control, PervadeContext},
     environment::waive_fees,
-    evm::{Control, PervadeContext},
     execute::transaction_error,
     executor::{BlockExecutor, TransactionError},
     state::{BlockState, StateError},
