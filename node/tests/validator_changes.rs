@@ -126,3 +126,22 @@ fn the_check_of_a_data_directory_looks_at_certificates() {
     certificates.check_stored(1, &mut problems).unwrap();
     assert!(matches!(problems.as_slice(), [problem] if problem.contains("block 1")), "{problems:?}");
 }
+
+#[test]
+fn an_import_refuses_a_block_that_pays_no_validator() {
+    let voted = voted();
+    let mut block = voted.storage().head().block.clone();
+    let head = block.header.number;
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = open(&voted.spec, dir.path());
+    import_to(&ledger, &export(voted.storage(), 1, head - 1, Vec::new()).unwrap(), Trust::Validators).unwrap();
+    // The block is empty, so its state root does not depend on who is paid.
+    block.header.beneficiary = key(99).address();
+    let proof = certificate(&voted.spec, head, block.header.hash_slow(), CHANGES);
+    let file = [&proof[..], &alloy_rlp::encode(&block)].concat();
+    for trust in [Trust::Validators, Trust::File] {
+        let error = import_to(&ledger, &file, trust).unwrap_err().to_string();
+        assert!(error.contains("beneficiary") && error.contains("is no validator's account"), "{error}");
+    }
+    assert_eq!(ledger.head().number(), head - 1);
+}

@@ -111,15 +111,12 @@ impl ClusterLedger {
             return Ok(Verdict::Mismatch { reason: format!("hash: the header's is {found}") });
         }
         let valid = self.valid(&block.header);
-        let outcome = match self.check_beneficiary(&block.header)? {
-            Some(reason) => Err(reason),
-            None => match self.execute(block, known) {
-                Ok(executed) => Ok(executed),
-                Err(NodeError::Block { source, .. }) if !matches!(*source, BlockError::Storage(_)) => {
-                    Err(source.to_string())
-                }
-                Err(error) => return Err(error),
-            },
+        let outcome = match self.execute(block, known) {
+            Ok(executed) => Ok(executed),
+            Err(NodeError::Block { source, .. }) if !matches!(*source, BlockError::Storage(_)) => {
+                Err(source.to_string())
+            }
+            Err(error) => return Err(error),
         };
         match outcome {
             Ok(executed) => {
@@ -179,23 +176,6 @@ impl ClusterLedger {
         let rule = self.ledger.spec().pervade().map(|pervade| pervade.beneficiary);
         let paid = (rule == Some(BeneficiaryRule::Proposer)).then_some(header.beneficiary);
         Verdict::Valid { timestamp_s: header.timestamp, paid }
-    }
-
-    /// Why the fees may not go where the header sends them. Here the round of a block is not known, so any of those who decide
-    /// it will do: agreement holds fresh proposals to the very one.
-    fn check_beneficiary(&self, header: &Header) -> Result<Option<String>, NodeError> {
-        let paid = header.beneficiary;
-        match self.ledger.spec().pervade().map(|pervade| pervade.beneficiary) {
-            Some(BeneficiaryRule::Fixed { address }) if paid != address => {
-                Ok(Some(format!("beneficiary: {paid}, the chain's is {address}")))
-            }
-            Some(BeneficiaryRule::Proposer) => {
-                let deciders = self.validators(header.number)?;
-                let one_of_them = deciders.iter().any(|validator| validator.account == paid);
-                Ok((!one_of_them).then(|| format!("beneficiary: {paid} is no validator's account")))
-            }
-            _ => Ok(None),
-        }
     }
 }
 

@@ -22,8 +22,9 @@ pub use recovery::replay_lost_state;
 pub use validators::validators;
 
 use crate::NodeError;
+use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{BeneficiaryRule, ChainSpec};
 use pervade_evm_ext::{
     BlockError, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after, propose_block,
     recover_block, validate_block,
@@ -114,9 +115,28 @@ impl Ledger {
         }
         let before = total_difficulty(&self.storage, head.number())?;
         validate_block(&self.spec, head.header(), before, &block, &self.storage)?;
+        self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, before);
         let after = before.saturating_add(block.header().difficulty);
         execute_block(&self.spec, &self.storage.latest_view(), block, merged, after)
+    }
+
+    /// The round of a block is not known here, so any validator that decides it may be paid. Consensus holds fresh proposals
+    /// to their own proposer.
+    fn check_beneficiary(&self, header: &Header) -> Result<(), BlockError> {
+        let paid = header.beneficiary;
+        let reason = match self.spec.pervade().map(|pervade| pervade.beneficiary) {
+            Some(BeneficiaryRule::Fixed { address }) if paid != address => format!("{paid}, the chain's is {address}"),
+            Some(BeneficiaryRule::Proposer) => {
+                let deciders = validators(&self.spec, &self.storage, header.number)?;
+                if deciders.iter().any(|validator| validator.account == paid) {
+                    return Ok(());
+                }
+                format!("{paid} is no validator's account")
+            }
+            _ => return Ok(()),
+        };
+        Err(BlockError::Invalid { field: "beneficiary", reason })
     }
 
     /// Makes a block the head: durable when this returns. Its parent must be the head.
