@@ -63,7 +63,7 @@ mod system_handler;
 mod trace;
 mod wide_price;
 
-pub use admission::{AdmissionError, IntrinsicGas, check_transaction, intrinsic_gas};
+pub use admission::{AdmissionError, IntrinsicGas, check_fork_independent, check_transaction};
 pub use call::{
     AccessListResult, AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, CallResult,
     StateOverrides, call, create_access_list, estimate_gas, halt_message, revert_reason,
@@ -75,7 +75,7 @@ pub use error::{BlockError, ExecutionError};
 pub use evm::PervadeEvm;
 pub use execute::execute_block;
 pub use executor::{BlockExecutor, BlockOutcome, TransactionError};
-pub use header::{check_transaction_form, is_merged_after, validate_block};
+pub use header::{is_merged_after, validate_block};
 pub use propose::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 // What some answers consist of.
 pub use pervade_precompiles::{

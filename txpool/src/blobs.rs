@@ -53,12 +53,10 @@ impl Blobs {
     /// Checks number, hashes, commitments and proofs. Takes milliseconds a blob: do all that is cheaper first.
     ///
     /// # Errors
-    /// [`PoolError::NoBlobs`], [`PoolError::TooManyBlobs`], [`PoolError::InvalidBlobs`].
+    /// [`PoolError::TooManyBlobs`], [`PoolError::InvalidBlobs`].
     pub(crate) fn check(&self) -> Result<(), PoolError> {
         let (count, limit) = (self.versioned_hashes.len(), MAX_BLOBS_PER_TX_FUSAKA as usize);
-        if count == 0 {
-            return Err(PoolError::NoBlobs);
-        }
+        // Osaka's limit in every fork, as in geth's pool.
         if count > limit {
             return Err(PoolError::TooManyBlobs { count, limit });
         }

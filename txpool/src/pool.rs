@@ -319,7 +319,7 @@ impl TxPool {
 impl PoolInner {
     fn new(chain: Box<dyn Chain>, state: PoolState) -> Arc<Self> {
         Arc::new(Self {
-            takes_blobs: state.rules().takes_blobs,
+            takes_blobs: state.rules().takes_blobs(),
             state: Arc::new(Mutex::new(state)),
             chain,
             events: broadcast::channel(PENDING_EVENTS_MAX).0,

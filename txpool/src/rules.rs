@@ -1,27 +1,23 @@
 //! What the next block asks of a transaction, as far as the transaction alone can tell.
 use crate::PoolError;
 use alloy_consensus::{Header, Transaction as _};
-use alloy_eips::{
-    Typed2718,
-    eip2718::{EIP1559_TX_TYPE_ID, EIP2930_TX_TYPE_ID, EIP4844_TX_TYPE_ID, EIP7702_TX_TYPE_ID, LEGACY_TX_TYPE_ID},
-};
+use alloy_eips::Typed2718;
 use alloy_primitives::U256;
-use pervade_chainspec::{ChainSpec, params::TRANSACTION_GAS_MAX};
-use pervade_evm_ext::spec_id;
+use pervade_chainspec::{BlockForks, ChainSpec, EthereumHardfork, params::TRANSACTION_GAS_MAX};
+use pervade_evm_ext::{AdmissionError, check_fork_independent, check_transaction, is_merged_after, spec_id};
 use pervade_storage::Transaction;
-use revm::{
-    context_interface::cfg::GasParams,
-    primitives::{eip3860::MAX_INITCODE_SIZE, hardfork::SpecId},
-};
+use revm::primitives::eip3860::MAX_INITCODE_SIZE;
+use std::sync::Arc;
 
 /// The rules of the block after the head, and what this node asks besides.
 #[derive(Debug, Clone)]
 pub(crate) struct NextBlockRules {
-    pub(crate) chain_id: u64,
-    pub(crate) fork: SpecId,
-    /// Blob transactions are taken: on Ethereum's own chains.
-    pub(crate) takes_blobs: bool,
-    pub(crate) gas_params: GasParams,
+    pub(crate) spec: Arc<ChainSpec>,
+    pub(crate) number: u64,
+    /// Unix seconds.
+    pub(crate) timestamp: u64,
+    /// Paris rules or later hold.
+    pub(crate) merged: bool,
     /// Wei per gas; `None` before London.
     pub(crate) base_fee: Option<u64>,
     /// Gas of the block.
@@ -38,17 +34,15 @@ pub(crate) struct NextBlockRules {
 
 impl NextBlockRules {
     /// The rules after `head`. `now_s`: a block is made no earlier than now, which may be past a fork's time.
-    pub(crate) fn after(spec: &ChainSpec, head: &Header, total_difficulty: U256, now_s: u64) -> NextBlockRules {
-        let merged = spec.pervade().is_some()
-            || spec.terminal_total_difficulty().is_some_and(|terminal| total_difficulty >= terminal);
-        let forks = spec.forks_at(head.number.saturating_add(1), head.timestamp.max(now_s), merged);
-        let fork = spec_id(&forks);
+    pub(crate) fn after(spec: &Arc<ChainSpec>, head: &Header, total_difficulty: U256, now_s: u64) -> NextBlockRules {
+        let merged = is_merged_after(spec, total_difficulty);
+        let (number, timestamp) = (head.number.saturating_add(1), head.timestamp.max(now_s));
         Self {
-            chain_id: spec.chain_id(),
-            fork,
-            takes_blobs: spec.pervade().is_none(),
-            gas_params: GasParams::new_spec(fork),
-            base_fee: spec.next_base_fee(head, forks),
+            spec: spec.clone(),
+            number,
+            timestamp,
+            merged,
+            base_fee: spec.next_base_fee(head, spec.forks_at(number, timestamp, merged)),
             gas_limit: head.gas_limit,
             transaction_gas_limit: spec.pervade().map_or(TRANSACTION_GAS_MAX, |chain| chain.transaction_gas_limit),
             free_gas: spec.has_free_gas(),
@@ -59,7 +53,7 @@ impl NextBlockRules {
 
     /// Whether a transaction that was valid under `before` may be invalid now.
     pub(crate) fn stricter_than(&self, before: &Self) -> bool {
-        self.fork != before.fork
+        spec_id(&self.forks()) != spec_id(&before.forks())
             || self.gas_limit < before.gas_limit
             || self.transaction_gas_limit < before.transaction_gas_limit
     }
@@ -75,28 +69,20 @@ impl NextBlockRules {
     /// What every node of the chain says alike, whatever its head and its settings are. It is judged first, together
     /// with the signature: nodes must agree on whose fault a wrong transaction is.
     pub(crate) fn check_form(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        if transaction.max_priority_fee_per_gas().is_some_and(|tip| tip > transaction.max_fee_per_gas()) {
-            return Err(PoolError::TipAboveFeeCap);
-        }
-        if let Some(found) = transaction.chain_id()
-            && found != self.chain_id
-        {
-            return Err(PoolError::ChainId { found, expected: self.chain_id });
-        }
-        if transaction.nonce() == u64::MAX {
-            return Err(PoolError::NonceMax);
-        }
-        if transaction.authorization_list().is_some_and(<[_]>::is_empty) {
-            return Err(PoolError::NoAuthorizations);
-        }
-        Ok(())
+        check_fork_independent(&self.spec, transaction).map_err(|error| self.refusal(transaction, error))
     }
 
     /// What the block after this node's head asks: a node that is behind may say otherwise.
     pub(crate) fn check_next_block(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        self.check_type(transaction)?;
-        self.check_size_and_gas(transaction)?;
-        self.check_intrinsic_gas(transaction)?;
+        check_transaction(&self.spec, transaction, &self.forks()).map_err(|error| self.refusal(transaction, error))?;
+        // These two limits come from the state.
+        let gas = transaction.gas_limit();
+        if gas > self.transaction_gas_limit && self.forks().is_active(EthereumHardfork::Osaka) {
+            return Err(PoolError::GasLimitTooHigh { cap: self.transaction_gas_limit, gas });
+        }
+        if gas > self.gas_limit {
+            return Err(PoolError::ExceedsBlockGasLimit);
+        }
         if transaction.max_fee_per_blob_gas() == Some(0) {
             return Err(PoolError::BlobFeeTooLow);
         }
@@ -115,59 +101,46 @@ impl NextBlockRules {
         Ok(())
     }
 
-    fn check_type(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        let (since, name) = match transaction.ty() {
-            LEGACY_TX_TYPE_ID => return Ok(()),
-            EIP2930_TX_TYPE_ID => (SpecId::BERLIN, "Berlin"),
-            EIP1559_TX_TYPE_ID => (SpecId::LONDON, "London"),
-            EIP4844_TX_TYPE_ID if self.takes_blobs => (SpecId::CANCUN, "Cancun"),
-            EIP7702_TX_TYPE_ID => (SpecId::PRAGUE, "Prague"),
-            _ => return Err(PoolError::no_blob_transactions()),
+    /// Blob transactions are taken on Ethereum's own chains.
+    pub(crate) fn takes_blobs(&self) -> bool {
+        self.spec.pervade().is_none()
+    }
+
+    fn forks(&self) -> BlockForks<'_> {
+        self.spec.forks_at(self.number, self.timestamp, self.merged)
+    }
+
+    /// A broken rule in the words of geth's pool.
+    fn refusal(&self, transaction: &Transaction, error: AdmissionError) -> PoolError {
+        match error {
+            AdmissionError::Type => self.unsupported(transaction),
+            AdmissionError::ChainId { found } => PoolError::ChainId { found, expected: self.spec.chain_id() },
+            AdmissionError::HighS | AdmissionError::Signature => PoolError::Signature,
+            AdmissionError::Encoding(_) | AdmissionError::CostOverflow => {
+                PoolError::Encoding { reason: error.to_string() }
+            }
+            AdmissionError::NonceMax => PoolError::NonceMax,
+            AdmissionError::GasLimitCap { cap, gas_limit } => PoolError::GasLimitTooHigh { cap, gas: gas_limit },
+            AdmissionError::TipAboveCap => PoolError::TipAboveFeeCap,
+            AdmissionError::InitcodeSize { bytes } => PoolError::InitcodeSize { bytes, limit: MAX_INITCODE_SIZE },
+            AdmissionError::NoBlobs => PoolError::NoBlobs,
+            AdmissionError::TooManyBlobs { count, limit } => PoolError::TooManyBlobs { count, limit },
+            AdmissionError::BlobHashVersion => PoolError::InvalidBlobs { reason: error.to_string() },
+            AdmissionError::NoAuthorization => PoolError::NoAuthorizations,
+            AdmissionError::IntrinsicGas { gas_limit, needed } => PoolError::IntrinsicGas { gas: gas_limit, needed },
+            AdmissionError::FloorGas { gas_limit, needed } => PoolError::FloorGas { gas: gas_limit, needed },
+        }
+    }
+
+    fn unsupported(&self, transaction: &Transaction) -> PoolError {
+        let fork = match transaction {
+            Transaction::Legacy(_) => "Spurious Dragon",
+            Transaction::Eip2930(_) => "Berlin",
+            Transaction::Eip1559(_) => "London",
+            Transaction::Eip4844(_) if self.takes_blobs() => "Cancun",
+            Transaction::Eip4844(_) => return PoolError::no_blob_transactions(),
+            Transaction::Eip7702(_) => "Prague",
         };
-        if self.fork.is_enabled_in(since) {
-            return Ok(());
-        }
-        let detail = format!(": type {} rejected, pool not yet in {name}", transaction.ty());
-        Err(PoolError::TypeNotSupported { detail })
-    }
-
-    fn check_size_and_gas(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        let initcode_bytes = if transaction.is_create() { transaction.input().len() } else { 0 };
-        if self.fork.is_enabled_in(SpecId::SHANGHAI) && initcode_bytes > MAX_INITCODE_SIZE {
-            return Err(PoolError::InitcodeSize { bytes: initcode_bytes, limit: MAX_INITCODE_SIZE });
-        }
-        let gas = transaction.gas_limit();
-        if self.fork.is_enabled_in(SpecId::OSAKA) && gas > self.transaction_gas_limit {
-            return Err(PoolError::GasLimitTooHigh { cap: self.transaction_gas_limit, gas });
-        }
-        if gas > self.gas_limit {
-            return Err(PoolError::ExceedsBlockGasLimit);
-        }
-        Ok(())
-    }
-
-    /// Intrinsic gas with access list (EIP-2930), creation code (EIP-3860) and authorizations (EIP-7702), and the
-    /// floor of EIP-7623.
-    fn check_intrinsic_gas(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        let (accounts, slots) = transaction.access_list().map_or((0, 0), |list| {
-            (list.0.len() as u64, list.0.iter().map(|item| item.storage_keys.len() as u64).sum::<u64>())
-        });
-        let authorizations = transaction.authorization_list().map_or(0, |list| list.len() as u64);
-        let needed = self.gas_params.initial_tx_gas(
-            transaction.input(),
-            transaction.is_create(),
-            accounts,
-            slots,
-            authorizations,
-            None,
-        );
-        let gas = transaction.gas_limit();
-        if gas < needed.initial_regular_gas {
-            return Err(PoolError::IntrinsicGas { gas, needed: needed.initial_regular_gas });
-        }
-        if self.fork.is_enabled_in(SpecId::PRAGUE) && gas < needed.floor_gas {
-            return Err(PoolError::FloorGas { gas, needed: needed.floor_gas });
-        }
-        Ok(())
+        PoolError::TypeNotSupported { detail: format!(": type {} rejected, pool not yet in {fork}", transaction.ty()) }
     }
 }

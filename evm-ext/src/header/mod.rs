@@ -6,13 +6,13 @@ mod rules;
 
 pub(crate) use governed::{Governed, check_governed, governed};
 
-use crate::{BlockError, roots};
+use crate::{BlockError, admission::check_transaction_form, roots};
 use alloy_consensus::{Header, Transaction as _, proofs::calculate_ommers_root};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::U256;
 use alloy_rlp::Encodable;
 use pervade_chainspec::{BlockForks, ChainSpec};
-use pervade_storage::{RecoveredBlock, Storage, Transaction};
+use pervade_storage::{RecoveredBlock, Storage};
 
 /// Bytes of a block in RLP (EIP-7934: 10 MiB less 2 MiB for the consensus layer).
 pub(crate) const BLOCK_RLP_BYTES_MAX: usize = 8 << 20;
@@ -52,7 +52,7 @@ fn check_body(spec: &ChainSpec, block: &RecoveredBlock, forks: &BlockForks<'_>) 
     let body = &block.block.body;
     for (index, transaction) in body.transactions.iter().enumerate() {
         check_transaction_form(spec, transaction, forks)
-            .map_err(|reason| BlockError::Transaction { index, reason: reason.into() })?;
+            .map_err(|reason| BlockError::Transaction { index, reason: reason.to_string() })?;
     }
     if calculate_ommers_root(&body.ommers) != header.ommers_hash {
         return invalid("sha3Uncles", "is not the hash of the block's ommers".into());
@@ -76,41 +76,6 @@ fn check_body(spec: &ChainSpec, block: &RecoveredBlock, forks: &BlockForks<'_>) 
         if bytes > BLOCK_RLP_BYTES_MAX {
             return invalid("size", format!("{bytes} bytes in RLP, at most {BLOCK_RLP_BYTES_MAX}"));
         }
-    }
-    Ok(())
-}
-
-/// What a transaction must keep before the state is asked: its type, replay protection (EIP-155) and signature (EIP-2)
-/// are those of the fork. Everything else is checked at execution.
-///
-/// # Errors
-/// The rule that it breaks.
-pub fn check_transaction_form(
-    spec: &ChainSpec,
-    transaction: &Transaction,
-    forks: &BlockForks<'_>,
-) -> Result<(), &'static str> {
-    let (number, time) = (forks.number, forks.timestamp);
-    let allowed = match transaction {
-        Transaction::Legacy(signed) => match signed.tx().chain_id {
-            Some(_) => forks.is_spurious_dragon_active_at_block(number),
-            None => true,
-        },
-        Transaction::Eip2930(_) => forks.is_berlin_active_at_block(number),
-        Transaction::Eip1559(_) => forks.is_london_active_at_block(number),
-        Transaction::Eip4844(_) => {
-            forks.merged && forks.is_cancun_active_at_timestamp(time) && spec.pervade().is_none()
-        }
-        Transaction::Eip7702(_) => forks.merged && forks.is_prague_active_at_timestamp(time),
-    };
-    if !allowed {
-        return Err("transaction type not supported");
-    }
-    if transaction.chain_id().is_some_and(|chain_id| chain_id != spec.chain_id()) {
-        return Err("invalid chain id for signer");
-    }
-    if forks.is_homestead_active_at_block(number) && transaction.signature().normalize_s().is_some() {
-        return Err("invalid transaction v, r, s values");
     }
     Ok(())
 }

@@ -2,9 +2,9 @@
 //! is kept.
 use crate::{
     BlockError,
+    admission::check_transaction_form,
     execute::transaction_error,
     executor::BlockExecutor,
-    header::check_transaction_form,
     propose::{Taken, TransactionSource, take},
     roots,
     state::BlockState,
@@ -134,7 +134,7 @@ fn execute(
 ) -> Result<Vec<Address>, BlockError> {
     let run = |(index, transaction): (usize, &Transaction)| {
         let refuse = |reason: &str| BlockError::Transaction { index, reason: reason.to_owned() };
-        check_transaction_form(spec, transaction, forks).map_err(refuse)?;
+        check_transaction_form(spec, transaction, forks).map_err(|error| refuse(&error.to_string()))?;
         let sender = transaction.recover_signer().map_err(|_| refuse("invalid sender"))?;
         executor.transact(transaction, sender).map_err(|error| transaction_error(index, error))?;
         Ok(sender)

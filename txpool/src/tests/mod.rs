@@ -15,22 +15,46 @@ use crate::{
 };
 use alloy_consensus::{Header, SignableTransaction, TxEip1559, TxLegacy, crypto::secp256k1::sign_message};
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, hex, keccak256};
 use parking_lot::Mutex;
-use pervade_chainspec::params::TRANSACTION_GAS_MAX;
+use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig, params::TRANSACTION_GAS_MAX};
 use pervade_storage::{Account, Transaction};
-use revm::{context_interface::cfg::GasParams, primitives::hardfork::SpecId};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use revm::primitives::hardfork::SpecId;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+    time::Instant,
+};
 
 pub(super) const CHAIN_ID: u64 = 1337;
 pub(super) const BLOCK_GAS: u64 = 30_000_000;
 
+/// One of Ethereum's own chains: Istanbul at block and second 0, then a fork at each.
+static ETHEREUM: LazyLock<Arc<ChainSpec>> = LazyLock::new(|| {
+    let genesis = br#"{"gasLimit": "0x1c9c380", "difficulty": "0x1", "alloc": {}, "config": {
+        "chainId": 1337, "homesteadBlock": 0, "eip150Block": 0, "eip155Block": 0, "eip158Block": 0, "byzantiumBlock": 0,
+        "constantinopleBlock": 0, "petersburgBlock": 0, "istanbulBlock": 0, "berlinBlock": 1, "londonBlock": 2,
+        "terminalTotalDifficulty": 3, "shanghaiTime": 3, "cancunTime": 3, "pragueTime": 4, "osakaTime": 5,
+        "depositContractAddress": "0x00000000000000000000000000000000000000dd"}}"#;
+    Arc::new(ChainSpec::from_json("test.json", genesis).unwrap())
+});
+const FORKS: [SpecId; 6] =
+    [SpecId::ISTANBUL, SpecId::BERLIN, SpecId::LONDON, SpecId::CANCUN, SpecId::PRAGUE, SpecId::OSAKA];
+
+static PERVADE: LazyLock<Arc<ChainSpec>> = LazyLock::new(|| {
+    let public_key = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798").into();
+    let network = NetworkParams::new(CHAIN_ID, vec![ValidatorConfig { account: address(0), public_key, power: 1 }]);
+    Arc::new(ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap())
+});
+
+/// Of a Pervade network; before Osaka, of one of Ethereum's own chains.
 pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
+    let number = FORKS.iter().position(|known| *known == fork).unwrap() as u64;
     NextBlockRules {
-        chain_id: CHAIN_ID,
-        fork,
-        takes_blobs: false,
-        gas_params: GasParams::new_spec(fork),
+        spec: if fork == SpecId::OSAKA { PERVADE.clone() } else { ETHEREUM.clone() },
+        number,
+        timestamp: number,
+        merged: fork.is_enabled_in(SpecId::MERGE),
         base_fee: Some(0),
         gas_limit: BLOCK_GAS,
         transaction_gas_limit: TRANSACTION_GAS_MAX,
@@ -42,7 +66,7 @@ pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
 
 /// Of one of Ethereum's own chains.
 pub(super) fn rules_with_blobs(fork: SpecId) -> NextBlockRules {
-    NextBlockRules { takes_blobs: true, ..rules_of(fork) }
+    NextBlockRules { spec: ETHEREUM.clone(), ..rules_of(fork) }
 }
 
 pub(super) fn config() -> PoolConfig {
