@@ -83,7 +83,7 @@ pub use pervade_precompiles::{
     semantics::StoredMapping,
 };
 pub use questions::{binding, database_entries, database_page, governance, mapping, things};
-pub use recover::{recover_block, recover_senders};
+pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
     BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, PlacedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,
     SimulatedCall, SimulationEnvironment, SimulationError, TRANSFER_LOG_ADDRESS, TransactionDefaults, TransactionRule,

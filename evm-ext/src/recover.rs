@@ -1,24 +1,24 @@
 //! Senders of transactions.
 use crate::BlockError;
 use alloy_consensus::transaction::SignerRecoverable;
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use pervade_storage::{Block, RecoveredBlock, Transaction};
 use rayon::prelude::*;
 
 /// Recoveries that one task does: each takes tens of microseconds.
 const TRANSACTIONS_PER_TASK: usize = 8;
 
-/// Recovers senders in parallel. `known(hash)` answers for transactions whose sender is known already (the pool's).
+/// Gives the sender of a transaction from elsewhere, such as the pool's cache; with `None` it is recovered here.
+pub type KnownSenders<'a> = &'a (dyn Fn(&Transaction) -> Option<Address> + Sync);
+
+/// Recovers in parallel the senders that `known` does not give.
 /// Signatures with a high `s` (EIP-2) are recovered too: [`crate::validate_block`] refuses them from Homestead on.
 ///
 /// # Errors
 /// [`BlockError::Transaction`] for the first transaction without a valid signature.
-pub fn recover_senders(
-    transactions: &[Transaction],
-    known: &(dyn Fn(&B256) -> Option<Address> + Sync),
-) -> Result<Vec<Address>, BlockError> {
+pub fn recover_senders(transactions: &[Transaction], known: KnownSenders<'_>) -> Result<Vec<Address>, BlockError> {
     let recover = |(index, transaction): (usize, &Transaction)| {
-        known(transaction.tx_hash()).map_or_else(
+        known(transaction).map_or_else(
             || {
                 transaction
                     .recover_signer_unchecked()
@@ -37,10 +37,7 @@ pub fn recover_senders(
 ///
 /// # Errors
 /// As [`recover_senders`].
-pub fn recover_block(
-    block: Block,
-    known: &(dyn Fn(&B256) -> Option<Address> + Sync),
-) -> Result<RecoveredBlock, BlockError> {
+pub fn recover_block(block: Block, known: KnownSenders<'_>) -> Result<RecoveredBlock, BlockError> {
     let senders = recover_senders(&block.body.transactions, known)?;
     Ok(RecoveredBlock { hash: block.header.hash_slow(), block, senders })
 }

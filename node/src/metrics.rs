@@ -101,6 +101,10 @@ fn describe() {
     describe_gauge!("pervade_clock_skew_seconds", "A proposer's clock less this host's, if they differed too much");
     describe_gauge!("pervade_peers", "Connected peers of this chain");
     describe_counter!("pervade_transactions_heard_total", "Transactions that peers told and the pool took");
+    describe_counter!(
+        "pervade_sender_recoveries_total",
+        "Senders recovered from signatures, for the pool and for blocks"
+    );
     describe_counter!("pervade_transactions_untold_total", "Accepted transactions that could not be told to peers");
     describe_gauge!("pervade_snapshot_pieces", "Pieces of the snapshot that this node begins with");
     describe_gauge!("pervade_snapshot_pieces_fetched", "Those that are there");

@@ -16,7 +16,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 const NOW: u64 = 1_800_000_000;
 
-fn nobody(_: &B256) -> Option<Address> {
+fn nobody(_: &Transaction) -> Option<Address> {
     None
 }
 

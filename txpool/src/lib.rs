@@ -15,7 +15,8 @@
 //! # Invariants
 //! - A hash is answered only when the transaction is on disk, and it is there until a durable block includes it, it is
 //!   replaced, refused by the proposer, expired behind a gap or below the base fee, or evicted by better-paying ones.
-//! - A transaction is decoded, hashed and its sender recovered once, outside any lock.
+//! - A transaction is decoded, hashed and its sender recovered once, outside the pool's lock. Blocks share that recovery:
+//!   see [`TxPool::recover_sender`].
 //! - Of each sender, the executable ones are a run of nonces from its account's nonce whose costs its balance covers.
 //! - Count and encoded bytes never exceed their limits.
 //! - A journal that cannot be written stops the pool: see [`TxPool::failure`].
@@ -31,6 +32,7 @@ mod error;
 mod head;
 mod journal;
 mod pool;
+mod recovery;
 mod rules;
 mod sender;
 mod state;

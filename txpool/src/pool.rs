@@ -3,17 +3,17 @@ use crate::{
     BestTransactions, PoolConfig, PoolError, PooledTransaction, QUEUED_LIFETIME_S_MAX,
     head::{Chain, StoredChain},
     journal::{Journal, JournalEntry, JournalFile, JournalWriter, LiveTransactions, MemoryJournal, Ticket},
+    recovery::{SenderCache, recover},
     rules::NextBlockRules,
     state::{Insertion, Origin, PoolState},
     transaction::{Received, decode, receive},
 };
-use alloy_consensus::transaction::SignerRecoverable;
 use alloy_eips::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes};
 use parking_lot::Mutex;
 use pervade_chainspec::{ChainSpec, params::SYSTEM_ACCOUNT};
 use pervade_evm_ext::governance::missing_permission;
-use pervade_storage::{Account, ExecutedBlock, Storage};
+use pervade_storage::{Account, ExecutedBlock, Storage, Transaction};
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -69,6 +69,7 @@ pub struct TxPool {
 pub(crate) struct PoolInner {
     state: Arc<Mutex<PoolState>>,
     chain: Box<dyn Chain>,
+    senders: SenderCache,
     /// A matter of the chain, not of the block.
     takes_blobs: bool,
     events: broadcast::Sender<PooledTransaction>,
@@ -189,7 +190,11 @@ impl TxPool {
             state.rules().clone()
         };
         rules.check_form(&transaction)?;
-        let sender = transaction.recover_signer().map_err(|_| PoolError::Signature)?;
+        // EIP-2, before the cache is asked: blocks fill it without this check.
+        if transaction.signature().normalize_s().is_some() {
+            return Err(PoolError::Signature);
+        }
+        let sender = inner.senders.get_or_find(hash, || recover(&transaction)).ok_or(PoolError::Signature)?;
         if sender == SYSTEM_ACCOUNT {
             return Err(PoolError::SystemAccount { sender });
         }
@@ -258,6 +263,13 @@ impl TxPool {
         self.inner.state.lock().get(hash).map(|transaction| transaction.sender)
     }
 
+    /// Sender of a block's transaction, pooled or not; `None` if its signature is invalid. A high `s` (EIP-2) is left to the
+    /// block's validation. [`Self::admit`] does not recover it again.
+    pub fn recover_sender(&self, transaction: &Transaction) -> Option<Address> {
+        let hash = transaction.tx_hash();
+        self.inner.senders.get_or_find(*hash, || self.sender(hash).or_else(|| recover(transaction)))
+    }
+
     /// Whether a transaction is executable now: it can be in the next block.
     pub fn is_pending(&self, hash: &B256) -> bool {
         self.inner.state.lock().is_pending(hash)
@@ -322,6 +334,7 @@ impl PoolInner {
             takes_blobs: state.rules().takes_blobs(),
             state: Arc::new(Mutex::new(state)),
             chain,
+            senders: SenderCache::new(),
             events: broadcast::channel(PENDING_EVENTS_MAX).0,
             offers: Notify::new(),
             expired_at: Mutex::new(Instant::now()),

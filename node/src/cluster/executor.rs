@@ -118,7 +118,7 @@ impl Executor {
         let verdict = if self.is_next(height) {
             let pool = &self.pool;
             let begun = Instant::now();
-            let verdict = self.ledger.validate(block_hash, body, &|hash| pool.sender(hash))?;
+            let verdict = self.ledger.validate(block_hash, body, &|transaction| pool.recover_sender(transaction))?;
             metrics::block_validated(begun.elapsed());
             verdict
         } else {
@@ -142,7 +142,9 @@ impl Executor {
         let begun = Instant::now();
         let pool = &self.pool;
         let encoded = certificate.encoded().into();
-        let executed = self.ledger.decide(certificate.block_hash, body, encoded, &|hash| pool.sender(hash))?;
+        let executed = self
+            .ledger
+            .decide(certificate.block_hash, body, encoded, &|transaction| pool.recover_sender(transaction))?;
         self.pool.on_block(&executed);
         metrics::block_committed(&executed, begun.elapsed());
         let transactions = executed.block.senders.len();

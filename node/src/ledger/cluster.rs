@@ -16,12 +16,9 @@ use alloy_consensus::{
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_rlp::{Decodable, Encodable};
 use pervade_chainspec::{BeneficiaryRule, ValidatorConfig};
-use pervade_evm_ext::{BlockError, ProposalAttributes, TransactionSource};
+use pervade_evm_ext::{BlockError, KnownSenders, ProposalAttributes, TransactionSource};
 use pervade_storage::{Block, ExecutedBlock};
 use std::sync::Arc;
-
-/// Finds the sender of a transaction that was recovered before.
-pub type KnownSenders<'a> = &'a (dyn Fn(&B256) -> Option<Address> + Sync);
 
 /// Proposes, judges and commits the blocks of a network with validators.
 pub struct ClusterLedger {

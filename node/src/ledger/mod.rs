@@ -15,7 +15,7 @@ mod recovery;
 mod undecided;
 mod validators;
 
-pub use cluster::{ClusterLedger, KnownSenders, ProposedBlock, Verdict};
+pub use cluster::{ClusterLedger, ProposedBlock, Verdict};
 pub use importer::{Importer, Trust};
 pub use proof::Certificates;
 pub use recovery::replay_lost_state;
@@ -23,11 +23,11 @@ pub use validators::validators;
 
 use crate::NodeError;
 use alloy_consensus::Header;
-use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_primitives::{Bytes, U256};
 use pervade_chainspec::{BeneficiaryRule, ChainSpec};
 use pervade_evm_ext::{
-    BlockError, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after, propose_block,
-    recover_block, validate_block,
+    BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
+    propose_block, recover_block, validate_block,
 };
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, Storage, StorageError};
 use std::sync::Arc;
@@ -87,10 +87,7 @@ impl Ledger {
     ///
     /// # Errors
     /// A signature is invalid.
-    pub fn recover(
-        block: Block,
-        known: &(dyn Fn(&B256) -> Option<Address> + Sync),
-    ) -> Result<RecoveredBlock, NodeError> {
+    pub fn recover(block: Block, known: KnownSenders<'_>) -> Result<RecoveredBlock, NodeError> {
         let number = block.header.number;
         // Recovery takes the block, so that what an error needs is taken first: the hash costs little beside it.
         let hash = block.header.hash_slow();

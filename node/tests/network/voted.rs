@@ -27,7 +27,7 @@ use tempfile::TempDir;
 /// Changes of the set that each chain here has.
 pub const CHANGES: u8 = 10;
 
-pub fn nobody(_: &B256) -> Option<Address> {
+pub fn nobody(_: &Transaction) -> Option<Address> {
     None
 }
 

@@ -179,7 +179,7 @@ impl Node {
         let is_gullible = self.adversary.as_ref().is_some_and(|adversary| adversary.is_gullible());
         let Some(process) = &mut self.process else { return };
         let pool = process.pool.clone();
-        let found = process.ledger.validate(block_hash, body, &|hash| pool.sender(hash));
+        let found = process.ledger.validate(block_hash, body, &|transaction| pool.recover_sender(transaction));
         if source == BlockSource::Sync {
             world.coverage.hit(Path::CaughtUp);
         }
@@ -213,7 +213,8 @@ impl Node {
         let pool = process.pool.clone();
         let (height, hash) = (certificate.height, certificate.block_hash);
         let encoded = certificate.encoded().into();
-        let executed = match process.ledger.decide(hash, body, encoded, &|hash| pool.sender(hash)) {
+        let executed = match process.ledger.decide(hash, body, encoded, &|transaction| pool.recover_sender(transaction))
+        {
             Ok(executed) => executed,
             Err(error) if process.ledger.ledger().storage().failure().is_some() => {
                 return self.disk_failed(world, Path::PowerLostInStorage, &error);

@@ -3,6 +3,7 @@ mod blobs;
 mod journal;
 mod model;
 mod pool;
+mod recovery;
 mod rules;
 mod state;
 

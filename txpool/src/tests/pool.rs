@@ -5,7 +5,7 @@ use pervade_chainspec::params::SYSTEM_ACCOUNT_KEY;
 use pervade_evm_ext::TransactionSource;
 use std::{path::Path, time::Duration};
 
-fn open(dir: &Path, accounts: &Accounts) -> Result<TxPool, PoolError> {
+pub(super) fn open(dir: &Path, accounts: &Accounts) -> Result<TxPool, PoolError> {
     let head = *accounts.block.lock();
     TxPool::restore(dir, Box::new(accounts.clone()), rules_of(SpecId::OSAKA), head, config())
 }
