@@ -1,5 +1,7 @@
 //! What the machine wants done.
-use crate::{CommitCertificate, Equivocation, PeerId, event::Topic, notice::Notice, persist::Persist};
+use crate::{
+    CommitCertificate, Equivocation, PeerId, event::Topic, notice::Notice, persist::Persist, wire::DecidedBlock,
+};
 use alloy_primitives::B256;
 use bytes::Bytes;
 
@@ -54,6 +56,10 @@ pub enum Action {
         certificate: CommitCertificate,
         /// The block as its proposer built it, to be served to others.
         body: Bytes,
+        /// Fetched blocks of the next heights, **unchecked**. The node may commit the first so many of them too, if it finds
+        /// certificates and blocks valid; it then answers with the height after those. The others come again, so whoever sent
+        /// a false one is reported when it is first in line.
+        following: Vec<DecidedBlock>,
     },
     /// Give [`crate::Event::Alarm`] when the monotonic clock reaches this. There is one alarm; this moves it.
     SetAlarm {

@@ -46,8 +46,11 @@ pub fn execute_block(
         executor.transact_system(transaction).map_err(|error| transaction_error(index, error))?;
     }
     let (outcome, changes) = executor.finish(header, &body.ommers, body.withdrawals.as_ref())?;
-    let (state, (receipts_root, bloom)) =
-        rayon::join(|| view.update(&changes), || roots::receipts_root(&outcome.receipts));
+    let (state, (receipts_root, bloom)) = roots::beside_state(
+        outcome.receipts.len(),
+        || view.update(&changes),
+        || roots::receipts_root(&outcome.receipts),
+    );
     let state: StateUpdate = state?;
     check("gasUsed", header.gas_used, outcome.gas_used)?;
     if header.blob_gas_used.is_some() {

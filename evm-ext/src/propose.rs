@@ -97,7 +97,8 @@ pub fn propose_block(
     }
     let withdrawals = header.withdrawals_root.map(|_| Withdrawals::default());
     let (outcome, changes) = executor.finish(&header, &[], withdrawals.as_ref())?;
-    let (state, (transactions_root, (receipts_root, logs_bloom))) = rayon::join(
+    let (state, (transactions_root, (receipts_root, logs_bloom))) = roots::beside_state(
+        outcome.receipts.len(),
         || view.update(&changes),
         || (roots::transactions_root(&transactions), roots::receipts_root(&outcome.receipts)),
     );

@@ -8,6 +8,18 @@ use rayon::prelude::*;
 
 /// Items that one task encodes: smaller lists are not worth a task.
 const ITEMS_PER_TASK: usize = 256;
+/// Shortest list whose root is computed on another thread.
+const PARALLEL_ITEMS_MIN: usize = 16;
+
+/// Computes the state update of a block beside the roots of its lists of `items`. For few items, waking another thread takes
+/// longer than their roots.
+pub(crate) fn beside_state<S: Send, R: Send>(
+    items: usize,
+    state: impl FnOnce() -> S + Send,
+    roots: impl FnOnce() -> R + Send,
+) -> (S, R) {
+    if items < PARALLEL_ITEMS_MIN { (state(), roots()) } else { rayon::join(state, roots) }
+}
 
 /// Root of the transactions trie.
 pub(crate) fn transactions_root(transactions: &[Transaction]) -> B256 {

@@ -3,8 +3,9 @@
 mod network;
 
 use alloy_primitives::B256;
-use network::voted::{CHANGES, Voted, certificate, key, nobody, open, propose, voted, walk};
+use network::voted::{CHANGES, Voted, burn_gas, certificate, key, nobody, open, propose, spec, voted, walk};
 use pervade_chainspec::validator_set_hash;
+use pervade_consensus::{CommitCertificate, DecidedBlock, Secp256k1Verifier};
 use pervade_node::{
     NodeError,
     commands::{export::export, import::import},
@@ -12,6 +13,7 @@ use pervade_node::{
     ledger::{Certificates, ClusterLedger, Ledger, Trust, Verdict, validators},
     shutdown::Shutdown,
 };
+use pervade_storage::{Block, STAGED_BLOCKS_MAX};
 use std::io::Cursor;
 
 /// All blocks as a file.
@@ -144,4 +146,78 @@ fn an_import_refuses_a_block_that_pays_no_validator() {
         assert!(error.contains("beneficiary") && error.contains("is no validator's account"), "{error}");
     }
     assert_eq!(ledger.head().number(), head - 1);
+}
+
+/// A block as a peer sends it, certified by this key.
+fn fetched(block: &Block, signer: u8) -> DecidedBlock {
+    let proof = certificate(&spec(), block.header.number, block.header.hash_slow(), signer);
+    DecidedBlock {
+        certificate: CommitCertificate::decode_exact(&proof).unwrap(),
+        body: alloy_rlp::encode(block).into(),
+    }
+}
+
+/// Blocks from 1 on, each with so many transactions that burn gas.
+fn chain_of(transactions: &[u64]) -> Vec<Block> {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut cluster, mut nonces) = (ClusterLedger::new(open(&spec(), dir.path())), 0..);
+    let next = |count: &u64| {
+        let block = propose(&mut cluster, nonces.by_ref().take(*count as usize).map(burn_gas).collect());
+        cluster.decide(block.hash, &block.bytes, Default::default(), &nobody).unwrap().block.block.clone()
+    };
+    transactions.iter().map(next).collect()
+}
+
+/// The head of a new node after one run over these blocks.
+fn head_after_run(blocks: impl IntoIterator<Item = DecidedBlock>) -> usize {
+    let (dir, blocks) = (tempfile::tempdir().unwrap(), Vec::from_iter(blocks));
+    let mut cluster = ClusterLedger::new(open(&spec(), dir.path()));
+    let run = cluster.decide_run(&blocks[0], &blocks[1..], &Secp256k1Verifier::default(), &nobody).unwrap();
+    assert_eq!(cluster.ledger().head().number(), run.len() as u64);
+    walk(&spec(), cluster.ledger().storage());
+    run.len()
+}
+
+#[test]
+fn catch_up_commits_blocks_together_up_to_its_limits() {
+    let head = |transactions: &[u64]| head_after_run(chain_of(transactions).iter().map(|block| fetched(block, 0)));
+    assert_eq!(head(&[1; STAGED_BLOCKS_MAX + 1]), STAGED_BLOCKS_MAX);
+    let full = spec().genesis_header().gas_limit / 2_000_000;
+    assert_eq!(head(&[full - 2, 1, 1, 0]), 3);
+}
+
+#[test]
+fn catch_up_stops_before_a_false_block() {
+    let blocks = chain_of(&[1; 4]);
+    let good: Vec<_> = blocks.iter().map(|block| fetched(block, 0)).collect();
+    let changed = |change: fn(&mut Block)| {
+        let mut block = blocks[2].clone();
+        change(&mut block);
+        fetched(&block, 0)
+    };
+    let other_height =
+        CommitCertificate::decode_exact(&certificate(&spec(), 9, good[2].certificate.block_hash, 0)).unwrap();
+    let mut forged = good[2].clone();
+    forged.certificate.round += 1;
+    for (what, third) in [
+        ("a stranger's key", fetched(&blocks[2], 1)),
+        ("a false signature", forged),
+        ("another height", DecidedBlock { certificate: other_height, ..good[2].clone() }),
+        (
+            "another block's certificate",
+            DecidedBlock { body: good[2].body.clone(), ..changed(|block| block.header.timestamp += 1) },
+        ),
+        ("another body", changed(|block| block.body.transactions.clear())),
+        ("a wrong state root", changed(|block| block.header.state_root = B256::ZERO)),
+        ("a gap", good[3].clone()),
+    ] {
+        assert_eq!(head_after_run([&good[0], &good[1], &third, &good[3]].map(Clone::clone)), 2, "{what}");
+    }
+}
+
+#[test]
+fn catch_up_takes_no_block_from_a_set_that_was_voted_out_in_the_same_run() {
+    let voted = voted();
+    let by_first_key = (1..=4).map(|number| fetched(&voted.storage().block(number).unwrap().unwrap().block, 0));
+    assert_eq!(head_after_run(by_first_key), 2);
 }

@@ -32,7 +32,7 @@ impl Storage {
     /// [`StorageError::NotNext`], [`StorageError::Inconsistent`], [`StorageError::StateRoot`],
     /// [`StorageError::ReplayPending`]: nothing was written. [`StorageError::Database`], [`StorageError::Stopped`]: fatal.
     pub fn commit(&self, executed: ExecutedBlock) -> Result<(), StorageError> {
-        commit(self.store(), executed, None, true)
+        commit(self.store(), &[(executed, None)], true)
     }
 
     /// [`Self::commit`] with the certificate of those who decided the block, in the same batch: nobody sees one without the other.
@@ -40,7 +40,7 @@ impl Storage {
     /// # Errors
     /// As [`Self::commit`].
     pub fn commit_certified(&self, executed: ExecutedBlock, certificate: &Bytes) -> Result<(), StorageError> {
-        commit(self.store(), executed, Some(certificate), true)
+        commit(self.store(), &[(executed, Some(certificate.clone()))], true)
     }
 
     /// Like `commit` for bulk import, with a certificate or without: durable at the latest at the next [`Self::sync`].
@@ -48,7 +48,7 @@ impl Storage {
     /// # Errors
     /// As [`Self::commit`].
     pub fn commit_unsynced(&self, executed: ExecutedBlock, certificate: Option<&Bytes>) -> Result<(), StorageError> {
-        commit(self.store(), executed, certificate, false)
+        commit(self.store(), &[(executed, certificate.cloned())], false)
     }
 
     /// Waits until everything committed is durable and its state is written.
@@ -79,7 +79,7 @@ impl Storage {
         let store = self.store();
         let _committing = store.committing.lock();
         if !store.database.is_read_only() {
-            store.queue.wait_for_room(store)?;
+            store.queue.wait_for_room(store, 1, 0)?;
         }
         let tip = store.tip();
         let number = executed.block.number();
@@ -104,26 +104,41 @@ impl Tip {
     }
 }
 
-fn commit(store: &Store, executed: ExecutedBlock, certificate: Option<&Bytes>, sync: bool) -> Result<(), StorageError> {
+/// Writes blocks with their certificates in one batch. Each after the first must have passed [`check_block`] on its parent.
+pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], sync: bool) -> Result<(), StorageError> {
+    let (Some((first, _)), Some(((last, _), others))) = (blocks.first(), blocks.split_last()) else { return Ok(()) };
     let mut committing = store.committing.lock();
     store.database.check_writable("commit")?;
     let tip = store.tip();
-    check_block(&executed, &tip)?;
-    let next_validators = validator_change(store, tip.head.header(), &executed)?;
-    store.queue.wait_for_room(store)?;
+    check_block(first, &tip)?;
 
     let mut batch = store.database.batch();
-    put_block(&mut batch, &executed)?;
-    put_seal(&mut batch, executed.block.number(), certificate, next_validators)?;
-    let (number, hash) = (executed.block.number(), executed.block.hash);
+    let mut parent = tip.head.header();
+    for (executed, certificate) in blocks {
+        let next_validators = validator_change(store, parent, executed)?;
+        put_block(&mut batch, executed)?;
+        put_seal(&mut batch, executed.block.number(), certificate.as_ref(), next_validators)?;
+        parent = executed.block.header();
+    }
+    let (number, hash) = (last.block.number(), last.block.hash);
     batch.put(Column::Meta, meta::HEAD, &meta::encode_head(number, &hash))?;
+    let state_bytes = others.iter().map(|(executed, _)| executed.state.bytes()).sum();
+    store.queue.wait_for_room(store, blocks.len(), state_bytes)?;
     metrics::counter!("pervade_storage_block_written_bytes").increment(batch.size_bytes() as u64);
     store.database.write(batch, sync)?;
     if sync {
         note(store, &mut committing, number, &hash)?;
     }
+    for (executed, _) in blocks {
+        publish(store, &mut committing, executed);
+    }
+    Ok(())
+}
 
-    store.recent.insert(RecentBlock::new(&executed));
+/// Makes a written block the head.
+fn publish(store: &Store, committing: &mut Committing, executed: &ExecutedBlock) {
+    let number = executed.block.number();
+    store.recent.insert(RecentBlock::new(executed));
     store.nodes.insert_update(&executed.state);
     {
         let mut tip = store.tip.write();
@@ -139,7 +154,6 @@ fn commit(store: &Store, executed: ExecutedBlock, certificate: Option<&Bytes>, s
         }
         Err(TrySendError::Disconnected(_)) => false,
     });
-    Ok(())
 }
 
 /// A note that cannot be written is a write that failed: fatal, and told as such.
@@ -151,7 +165,7 @@ pub(crate) fn note(store: &Store, committing: &mut Committing, number: u64, hash
     })
 }
 
-fn check_block(executed: &ExecutedBlock, tip: &Tip) -> Result<(), StorageError> {
+pub(crate) fn check_block(executed: &ExecutedBlock, tip: &Tip) -> Result<(), StorageError> {
     if let Some((first, last)) = tip.to_replay() {
         return Err(StorageError::ReplayPending { first, last });
     }

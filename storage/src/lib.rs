@@ -68,6 +68,7 @@ mod records;
 mod seal;
 mod shared;
 mod snapshot;
+mod staged;
 mod storage;
 pub mod trie;
 mod unwind;
@@ -98,6 +99,7 @@ pub use seal::{EVIDENCE_PER_HEIGHT_MAX, Evidence, ValidatorChange};
 pub use snapshot::{
     Begun, CertifiedChange, HeldState, KeptContent, PART_RECORDS_MAX, Restore, SnapshotHead, StateItem, StatePart,
 };
+pub use staged::{STAGED_BLOCKS_MAX, StagedBlocks};
 pub use storage::{SUBSCRIBER_BLOCKS_MAX, Storage};
 pub use update::StateUpdate;
 pub use view::{HashedAccount, HashedSlot, NAMED_ACCOUNTS_MAX, NAMED_SLOTS_MAX, StateView};

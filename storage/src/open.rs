@@ -145,7 +145,7 @@ pub(crate) fn read_tip(database: &Database, head: u64, state: u64) -> Result<Tip
     let block = read_block(database, head)?.ok_or_else(|| missing(head))?;
     let record = database.get(Column::Headers, &block_key(state))?.ok_or_else(|| missing(state))?;
     let state_root = decode_header(&record)?.2.state_root;
-    Ok(Tip { head: Arc::new(block), state_number: state, state_root, layers: Vec::new() })
+    Ok(Tip { head: Arc::new(block), state_number: state, state_root, layers: Vec::new(), staged: Vec::new() })
 }
 
 /// What the witness has noted must be in the database, or have been let go since: nobody syncs the witness, nor does an import

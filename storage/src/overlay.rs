@@ -16,6 +16,8 @@ pub(crate) struct Tip {
     pub(crate) state_root: B256,
     /// The updates not known to be in the database, oldest first; the last is that of `state_number`.
     pub(crate) layers: Vec<Arc<StateUpdate>>,
+    /// Numbers and hashes of blocks that are not committed yet. Empty in the tip that readers get.
+    pub(crate) staged: Vec<(u64, B256)>,
 }
 
 impl Tip {
@@ -25,13 +27,13 @@ impl Tip {
         layers.extend(self.layers.iter().cloned());
         let (state_number, state_root) = (update.number, update.state_root);
         layers.push(update);
-        Self { head, state_number, state_root, layers }
+        Self { head, state_number, state_root, layers, staged: self.staged.clone() }
     }
 
     /// Without the layers that the database has.
     pub(crate) fn without_written(&self, written: u64) -> Self {
         let layers = self.layers.iter().filter(|layer| layer.number > written).cloned().collect();
-        Self { head: self.head.clone(), layers, ..*self }
+        Self { head: self.head.clone(), layers, staged: self.staged.clone(), ..*self }
     }
 
     /// The layer of that block, if it is not yet in the database.

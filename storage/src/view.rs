@@ -310,6 +310,9 @@ impl StateReader for StateView {
     }
 
     fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError> {
+        if let Some((_, hash)) = self.tip.staged.iter().find(|(staged, _)| *staged == number) {
+            return Ok(Some(*hash));
+        }
         if number > self.number { Ok(None) } else { self.store.block_hash(number) }
     }
 }

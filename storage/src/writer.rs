@@ -26,7 +26,7 @@ pub(crate) const UNWRITTEN_BYTES_MAX: usize = 128 << 20;
 /// Blocks that are written together, if they come quickly.
 const GROUP_BLOCKS_MAX: usize = 8;
 /// State that is written together; more is written at once.
-const GROUP_BYTES_MAX: usize = 16 << 20;
+pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
 /// A block that no other follows is written after this time. Also bounds what a start after a crash executes again.
 const GROUP_WAIT_MS: u64 = 100;
 /// Blocks whose history is deleted along with one written block: more than one, so that a shortened window is reached.
@@ -65,9 +65,12 @@ impl Queue {
         self.changed.notify_all();
     }
 
-    /// Waits until there is room for one more block.
-    pub(crate) fn wait_for_room(&self, store: &Store) -> Result<(), StorageError> {
-        self.wait(store, |state| state.pending.len() < UNWRITTEN_BLOCKS_MAX && state.bytes < UNWRITTEN_BYTES_MAX)
+    /// Waits until there is room for so many more blocks. `bytes`: the state of all but the last of them.
+    pub(crate) fn wait_for_room(&self, store: &Store, blocks: usize, bytes: usize) -> Result<(), StorageError> {
+        self.wait(store, |state| {
+            state.pending.len().saturating_add(blocks) <= UNWRITTEN_BLOCKS_MAX
+                && state.bytes.saturating_add(bytes) < UNWRITTEN_BYTES_MAX
+        })
     }
 
     /// Waits until everything is written.

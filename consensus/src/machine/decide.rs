@@ -42,7 +42,7 @@ impl Machine {
         self.timers.cancel(Timer::Begin);
         self.actions.extend(evidence.into_iter().map(Action::StoreEvidence));
         self.notice(Notice::Decided { height: number, round, block_hash, elapsed_ms, missing });
-        self.actions.push(Action::Decide { certificate, body });
+        self.actions.push(Action::Decide { certificate, body, following: self.sync.following(number) });
     }
 
     /// Asks peers for what is missing, and takes what is here.

@@ -1,8 +1,8 @@
 //! Fetches decided blocks from peers that claim to have them.
 //!
 //! A peer's head is a claim and costs nothing: a peer that does not make it good is asked last, and is believed no further
-//! than it got, until it says something new. Whether blocks are true is for the machine to check, one height at a time, when
-//! it knows the set that decides that height.
+//! than it got, until it says something new. Whether blocks are true is checked later, when the set that decides
+//! their height is known.
 use super::{SYNC_BATCH_MAX, SyncRequest, SyncResponse};
 use crate::{
     PeerId,
@@ -99,6 +99,12 @@ impl SyncClient {
     /// The block of this height, if it is here.
     pub(crate) fn ready(&self, height: u64) -> Option<&Fetched> {
         self.ready.get(&height)
+    }
+
+    /// The blocks after this height that are here, up to the first gap; at most [`SYNC_BATCH_MAX`].
+    pub(crate) fn following(&self, height: u64) -> Vec<DecidedBlock> {
+        let heights = height.saturating_add(1)..=height.saturating_add(SYNC_BATCH_MAX);
+        heights.map_while(|at| Some(self.ready.get(&at)?.block.clone())).collect()
     }
 
     /// A peer sent what is not true: nothing of it is kept.
@@ -249,20 +255,24 @@ impl SyncClient {
     /// First heights that are neither here nor asked for.
     fn gap(&self, height: u64, target: u64) -> Option<(u64, u64)> {
         let is_full = self.ready_bytes >= READY_BYTES_MAX;
-        let end = if is_full { height } else { target.min(height.saturating_add(WINDOW)) };
+        // The window moves by whole batches: else each new height would be a request for one block.
+        let window_end = (height.saturating_add(WINDOW) / SYNC_BATCH_MAX).saturating_mul(SYNC_BATCH_MAX);
+        let end = if is_full { height } else { target.min(window_end) };
         let mut asked: Vec<(u64, u64)> = Vec::new();
         for pending in self.requests.values() {
             if let SyncRequest::Blocks { from, count } = pending.request {
                 asked.push((from, from.saturating_add(count)));
             }
         }
-        let is_missing =
-            |at: u64| !self.ready.contains_key(&at) && !asked.iter().any(|(from, end)| (*from..*end).contains(&at));
         if asked.len() >= REQUESTS_MAX {
             return None;
         }
-        let from = (height..=end).find(|at| is_missing(*at))?;
-        let count = (from..=end).take_while(|at| is_missing(*at)).take(SYNC_BATCH_MAX as usize).count() as u64;
+        let mut here = self.ready.range(height..).map(|(at, _)| *at).peekable();
+        let is_asked = |at: &u64| asked.iter().any(|(from, end)| (*from..*end).contains(at));
+        let mut missing = (height..=end).filter(|at| here.next_if_eq(at).is_none() && !is_asked(at)).peekable();
+        let from = *missing.peek()?;
+        let batch = from..from.saturating_add(SYNC_BATCH_MAX);
+        let count = batch.zip(missing).take_while(|(at, missing)| at == missing).count() as u64;
         Some((from, count))
     }
 

@@ -159,3 +159,25 @@ fn a_slow_peer_is_reported_and_another_is_asked() {
     assert!(client.on_response(id, from, &SyncResponse::Blocks(blocks(1, 3)).encoded(), 1).is_empty());
     assert!(client.ready(1).is_none());
 }
+
+#[test]
+fn a_full_window_is_refilled_by_whole_batches() {
+    let mut random = SplitMix64::new(1);
+    let mut client = SyncClient::default();
+    for index in 0..3 {
+        client.on_head(peer(index), 700);
+    }
+    let mut counts = Vec::new();
+    for height in 1..300 {
+        client.on_height(height);
+        for (id, peer, from, count) in asked(&client.drive(height, height, &mut random)) {
+            assert!(from + count - 1 <= height + 512);
+            client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), height);
+            counts.push(count);
+        }
+    }
+    assert_eq!(counts, [&[64; 10][..], &[60]].concat());
+    assert_eq!(client.following(635), blocks(636, 64));
+    assert_eq!(client.following(690), blocks(691, 10));
+    assert!(client.following(290).is_empty(), "a gap");
+}

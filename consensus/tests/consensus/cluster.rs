@@ -305,7 +305,7 @@ impl Cluster {
                 let verdict = self.nodes[index].validate(height, block_hash, &body);
                 self.after(5, index, Event::Validated { height, block_hash, verdict });
             }
-            Action::Decide { certificate, body } => {
+            Action::Decide { certificate, body, .. } => {
                 let height = certificate.height;
                 let (_, agreed) = *self.decided.entry(height).or_insert((self.now_ms, certificate.block_hash));
                 assert_eq!(agreed, certificate.block_hash, "seed {}: a fork at {height}", self.options.seed);

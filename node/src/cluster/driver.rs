@@ -276,9 +276,10 @@ impl Driver {
             }
             Action::Build { height, round, budget_ms } => self.job(Job::Build { height, round, budget_ms }),
             Action::Validate { height, block_hash, body, .. } => self.job(Job::Validate { height, block_hash, body }),
-            Action::Decide { certificate, body } => {
+            Action::Decide { certificate, body, following } => {
                 self.signatures.check(&certificate)?;
-                self.job(Job::Decide { certificate, body })
+                let following = self.signatures.known_prefix(following);
+                self.job(Job::Decide { decided: DecidedBlock { certificate, body }, following })
             }
             Action::SetAlarm { at_ms } => {
                 self.state.alarm_ms = Some(at_ms);

@@ -6,7 +6,7 @@
 //! so a validator does not start where its key is alive elsewhere.
 use crate::NodeError;
 use alloy_primitives::Address;
-use pervade_consensus::{CommitCertificate, SigningState};
+use pervade_consensus::{CommitCertificate, DecidedBlock, SigningState};
 
 /// What this node's key has signed, as far as its record knows.
 #[derive(Debug, Default)]
@@ -32,6 +32,12 @@ impl OwnSignatures {
         if let Some(state) = recorded {
             (self.height, self.silent_through) = (state.height, state.silent_through);
         }
+    }
+
+    /// Fetched blocks up to the first that [`Self::check`] would refuse. Its certificate may be forged, so it stops the node
+    /// only when it has been verified.
+    pub(super) fn known_prefix(&self, fetched: Vec<DecidedBlock>) -> Vec<DecidedBlock> {
+        fetched.into_iter().take_while(|block| self.check(&block.certificate).is_ok()).collect()
     }
 
     /// Looks for the key among those who decided a block.
@@ -73,6 +79,13 @@ mod tests {
         let error = known.check(&decided_by(8, OWN)).unwrap_err();
         assert!(matches!(error, NodeError::KeyElsewhere { height: 8, recorded: 7 }), "{error}");
         assert!(known.check(&decided_by(8, Address::repeat_byte(2))).is_ok());
+    }
+
+    #[test]
+    fn catch_up_does_not_pass_a_signature_above_the_record() {
+        let fetched = [(7, OWN), (8, Address::ZERO), (9, OWN), (10, Address::ZERO)]
+            .map(|(height, signer)| DecidedBlock { certificate: decided_by(height, signer), body: Default::default() });
+        assert_eq!(signatures(7, 0).known_prefix(fetched.to_vec()), fetched[..2]);
     }
 
     #[test]

@@ -12,12 +12,13 @@ use crate::{
 };
 use alloy_primitives::{Address, B256};
 use pervade_chainspec::ValidatorConfig;
-use pervade_consensus::{BlockVerdict, CommitCertificate, Event, PublicKey, StartHeight};
+use pervade_consensus::{BlockVerdict, DecidedBlock, Event, PublicKey, Secp256k1Verifier, StartHeight};
 use pervade_evm_ext::ProposalAttributes;
 use pervade_p2p::{Head, NetworkHandle};
 use pervade_storage::ExecutedBlock;
 use pervade_txpool::TxPool;
 use std::{
+    iter,
     sync::{Arc, mpsc::Receiver},
     time::{Duration, Instant},
 };
@@ -34,6 +35,7 @@ const LOG_PERIOD: Duration = Duration::from_secs(1);
 /// Everything that the thread works with.
 pub(super) struct Executor {
     pub(super) ledger: ClusterLedger,
+    pub(super) verifier: Secp256k1Verifier,
     pub(super) pool: TxPool,
     pub(super) heads: broadcast::Sender<ExecutedBlock>,
     pub(super) network: NetworkHandle,
@@ -55,7 +57,7 @@ impl Executor {
             let outcome = match job {
                 Job::Build { height, round, budget_ms } => self.build(height, round, budget_ms),
                 Job::Validate { height, block_hash, body } => self.validate(height, block_hash, &body).map(Some),
-                Job::Decide { certificate, body } => self.decide(&certificate, &body).map(Some),
+                Job::Decide { decided, following } => self.decide(&decided, &following).map(Some),
             };
             let outcome = match outcome {
                 Ok(None) => continue,
@@ -138,22 +140,25 @@ impl Executor {
         Ok(Outcome::Event(Event::Validated { height, block_hash, verdict }))
     }
 
-    fn decide(&mut self, certificate: &CommitCertificate, body: &[u8]) -> Result<Outcome, NodeError> {
+    fn decide(&mut self, decided: &DecidedBlock, following: &[DecidedBlock]) -> Result<Outcome, NodeError> {
         let begun = Instant::now();
         let pool = &self.pool;
-        let encoded = certificate.encoded().into();
-        let executed = self
+        let run = self
             .ledger
-            .decide(certificate.block_hash, body, encoded, &|transaction| pool.recover_sender(transaction))?;
-        self.pool.on_block(&executed);
-        metrics::block_committed(&executed, begun.elapsed());
-        let transactions = executed.block.senders.len();
-        self.view.committed(&executed.block);
+            .decide_run(decided, following, &self.verifier, &|transaction| pool.recover_sender(transaction))?;
+        let elapsed = begun.elapsed() / run.len().max(1) as u32;
+        for (executed, block) in run.into_iter().zip(iter::once(decided).chain(following)) {
+            self.pool.on_block(&executed);
+            metrics::block_committed(&executed, elapsed);
+            self.view.committed(&executed.block);
+            self.log.note(&executed, block.certificate.round);
+            // Without subscribers there is nobody to tell.
+            let _ = self.heads.send(executed.without_state());
+        }
+        let head = self.ledger.ledger().head();
         let earliest = self.view.earliest(self.ledger.ledger().storage().first_block());
-        self.network.update_head(head_of(&executed.block, earliest));
-        self.log.note(&executed, certificate.round);
-        // Without subscribers there is nobody to tell.
-        let _ = self.heads.send(executed.without_state());
+        self.network.update_head(head_of(&head, earliest));
+        let transactions = head.senders.len();
         Ok(Outcome::Committed { transactions, next: self.next_height()? })
     }
 
@@ -167,7 +172,7 @@ pub(crate) fn head_of(block: &pervade_storage::RecoveredBlock, earliest: u64) ->
     Head { number: block.number(), hash: block.hash, timestamp: block.header().timestamp, earliest }
 }
 
-/// One line a second at most: a node that catches up commits hundreds of blocks in it.
+/// One line a second at most: a node that catches up commits thousands of blocks in it.
 pub(super) struct HeadLog {
     logged: Instant,
     blocks: u64,

@@ -186,6 +186,7 @@ impl Agreement {
         };
         let mut executor = Executor {
             ledger: ClusterLedger::new(ledger),
+            verifier: Secp256k1Verifier::default(),
             pool: pool.clone(),
             heads,
             network: network.clone(),

@@ -2,7 +2,7 @@
 use crate::{NodeError, pacing::Pacing};
 use alloy_primitives::B256;
 use bytes::Bytes;
-use pervade_consensus::{CommitCertificate, Event, StartHeight};
+use pervade_consensus::{DecidedBlock, Event, StartHeight};
 use std::sync::mpsc::SyncSender;
 use tokio::sync::mpsc;
 
@@ -16,8 +16,8 @@ pub(super) enum Job {
     Build { height: u64, round: u32, budget_ms: u64 },
     /// Check and execute a block.
     Validate { height: u64, block_hash: B256, body: Bytes },
-    /// Make a block the head.
-    Decide { certificate: CommitCertificate, body: Bytes },
+    /// Commit a block, and fetched ones after it as far as they are valid.
+    Decide { decided: DecidedBlock, following: Vec<DecidedBlock> },
 }
 
 /// What comes back to the driver.

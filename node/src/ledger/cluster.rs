@@ -138,6 +138,18 @@ impl ClusterLedger {
         certificate: Bytes,
         known: KnownSenders<'_>,
     ) -> Result<ExecutedBlock, NodeError> {
+        let executed = self.take_decided(hash, bytes, known)?;
+        self.ledger.storage().commit_certified(executed.clone(), &certificate)?;
+        Ok(executed)
+    }
+
+    /// The outcome of a decided block. Forgets the other candidates.
+    pub(super) fn take_decided(
+        &mut self,
+        hash: B256,
+        bytes: &[u8],
+        known: KnownSenders<'_>,
+    ) -> Result<ExecutedBlock, NodeError> {
         let executed = match self.undecided.take(&hash) {
             Some(executed) => executed,
             None => {
@@ -152,7 +164,6 @@ impl ClusterLedger {
             let (number, source) = (executed.block.number(), BlockError::Invalid { field: "block", reason });
             return Err(NodeError::Block { number, hash, source: Box::new(source) });
         }
-        self.ledger.storage().commit_certified(executed.clone(), &certificate)?;
         Ok(executed)
     }
 
@@ -177,7 +188,7 @@ impl ClusterLedger {
 }
 
 /// A block from its RLP, all of it.
-fn decode(mut bytes: &[u8]) -> Result<Block, String> {
+pub(super) fn decode(mut bytes: &[u8]) -> Result<Block, String> {
     let block = Block::decode(&mut bytes).map_err(|error| format!("block: RLP: {error}"))?;
     if bytes.is_empty() { Ok(block) } else { Err(format!("block: {} bytes follow it", bytes.len())) }
 }

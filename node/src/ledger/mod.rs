@@ -8,6 +8,7 @@
 //! Plain functions of the chain's rules and the stored head: no threads, no clock, no network. Whoever decides blocks
 //! (one validator's producer, an import, a consensus engine) drives it. What `propose` and `validate` return may be
 //! dropped freely: until `commit` nothing is written.
+mod catch_up;
 mod cluster;
 mod importer;
 mod proof;
@@ -29,7 +30,7 @@ use pervade_evm_ext::{
     BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
     propose_block, recover_block, validate_block,
 };
-use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, Storage, StorageError};
+use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError};
 use std::sync::Arc;
 
 /// Proposes, validates and commits blocks on the head of one data directory. Clones share it.
@@ -100,22 +101,33 @@ impl Ledger {
     /// The block is invalid ([`NodeError::Block`] with field and reason), or the state cannot be read.
     pub fn validate(&self, block: Arc<RecoveredBlock>) -> Result<ExecutedBlock, NodeError> {
         let (number, hash) = (block.number(), block.hash);
-        self.validate_on_head(block).map_err(|e| NodeError::Block { number, hash, source: Box::new(e) })
+        let head = self.storage.head();
+        let before = total_difficulty(&self.storage, head.number())?;
+        self.validate_on(&head, before, &self.storage.latest_view(), block).map_err(|e| NodeError::Block {
+            number,
+            hash,
+            source: Box::new(e),
+        })
     }
 
-    fn validate_on_head(&self, block: Arc<RecoveredBlock>) -> Result<ExecutedBlock, BlockError> {
-        let head = self.storage.head();
+    /// `before` and `view`: total difficulty and state after `head`. The set that decides the block must be stored.
+    fn validate_on(
+        &self,
+        head: &RecoveredBlock,
+        before: U256,
+        view: &StateView,
+        block: Arc<RecoveredBlock>,
+    ) -> Result<ExecutedBlock, BlockError> {
         if block.header().parent_hash != head.hash {
             let reason =
                 format!("is {}, but the head is block {} ({})", block.header().parent_hash, head.number(), head.hash);
             return Err(BlockError::Invalid { field: "parentHash", reason });
         }
-        let before = total_difficulty(&self.storage, head.number())?;
         validate_block(&self.spec, head.header(), before, &block, &self.storage)?;
         self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, before);
         let after = before.saturating_add(block.header().difficulty);
-        execute_block(&self.spec, &self.storage.latest_view(), block, merged, after)
+        execute_block(&self.spec, view, block, merged, after)
     }
 
     /// The round of a block is not known here, so any validator that decides it may be paid. Consensus holds fresh proposals

@@ -92,6 +92,11 @@ fn register_thing() -> ProposalTransaction {
     send(&owner(), 0, THINGS_ADDRESS, call.abi_encode())
 }
 
+/// Uses two million gas: BLAKE2 F takes all that it is given if its input is empty.
+pub fn burn_gas(nonce: u64) -> ProposalTransaction {
+    send(&owner(), nonce, Address::with_last_byte(9), Vec::new())
+}
+
 fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
     send(signer, nonce, GOVERNANCE_ADDRESS, input)
 }

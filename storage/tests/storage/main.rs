@@ -16,5 +16,6 @@ mod recovery;
 mod seals;
 mod snapshots;
 mod speed;
+mod staged;
 mod state;
 mod upkeep;

@@ -65,7 +65,9 @@ impl Node {
             Action::Validate { height, block_hash, body, source } => {
                 self.validate(world, height, block_hash, &body, source);
             }
-            Action::Decide { certificate, body } => self.decide(world, &certificate, &body, events),
+            Action::Decide { certificate, body, following } => {
+                self.decide(world, &DecidedBlock { certificate, body }, &following, events);
+            }
             Action::SetAlarm { at_ms } => {
                 process.alarm_at_ms = Some(at_ms);
                 let delay = (at_ms * MILLISECOND).saturating_sub(world.schedule.now());
@@ -205,34 +207,36 @@ impl Node {
     fn decide(
         &mut self,
         world: &mut World,
-        certificate: &CommitCertificate,
-        body: &Bytes,
+        decided: &DecidedBlock,
+        following: &[DecidedBlock],
         events: &mut VecDeque<Event>,
     ) {
         let Some(process) = &mut self.process else { return };
         let pool = process.pool.clone();
-        let (height, hash) = (certificate.height, certificate.block_hash);
-        let encoded = certificate.encoded().into();
-        let executed = match process.ledger.decide(hash, body, encoded, &|transaction| pool.recover_sender(transaction))
-        {
-            Ok(executed) => executed,
+        let (height, verifier) = (decided.certificate.height, world.verifier());
+        let run =
+            process.ledger.decide_run(decided, following, &*verifier, &|transaction| pool.recover_sender(transaction));
+        let run = match run {
+            Ok(run) => run,
             Err(error) if process.ledger.ledger().storage().failure().is_some() => {
                 return self.disk_failed(world, Path::PowerLostInStorage, &error);
             }
             Err(error) => return self.broken(world, format!("cannot commit block {height}: {error}")),
         };
-        trace!(
-            world,
-            "n{} decides {height} {} in round {}, {} txs",
-            self.place,
-            short(&hash),
-            certificate.round,
-            executed.block.senders.len()
-        );
-        pool.on_block(&executed);
+        if run.len() > 1 {
+            world.coverage.hit(Path::CaughtUpTogether);
+        }
         let storage = process.ledger.ledger().storage().clone();
-        if self.is_honest() {
-            self.tell_oracle(world, &executed, certificate, &storage.latest_view());
+        for (executed, DecidedBlock { certificate, .. }) in run.iter().zip(std::iter::once(decided).chain(following)) {
+            let CommitCertificate { height, round, block_hash, .. } = certificate;
+            let count = executed.block.senders.len();
+            trace!(world, "n{} decides {height} {} in round {round}, {count} txs", self.place, short(block_hash));
+            pool.on_block(executed);
+            match storage.view_at(*height) {
+                Ok(state) if self.is_honest() => self.tell_oracle(world, executed, certificate, &state),
+                Ok(_) => {}
+                Err(error) => return self.broken(world, format!("no state after block {height}: {error}")),
+            }
         }
         if world.random.per_mille(STATE_WRITTEN_PER_MILLE)
             && let Err(error) = storage.write_state()
@@ -242,7 +246,7 @@ impl Node {
         if self.with_adversary(world, |adversary, tools| adversary.forgets(tools)) == Some(true) {
             return self.forget(world);
         }
-        world.broadcast(self.place, &Packet::Head(height));
+        world.broadcast(self.place, &Packet::Head(storage.head().number()));
         events.push_back(self.start_height());
         if pool.status().pending > 0 {
             events.push_back(Event::WorkPending);

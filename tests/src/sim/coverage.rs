@@ -52,6 +52,7 @@ paths! {
     TimeoutPrevote: "timeout while waiting for prevotes",
     TimeoutPrecommit: "timeout while waiting for precommits",
     CaughtUp: "block taken by catch-up",
+    CaughtUpTogether: "several fetched blocks in one commit",
     SyncServed: "blocks served to another node",
     SyncRequestFailed: "request for blocks that failed",
     ReproposedBlock: "block proposed again in a later round",

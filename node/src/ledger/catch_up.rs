@@ -1,0 +1,75 @@
+//! Catch-up: a decided block and the fetched ones after it, in one commit.
+//!
+//! ```text
+//!   other cores:   certificate n+1, n+2, ...
+//!                        ▼           ▼
+//!   this thread:   n ─► execute ─► execute ─► ... ─► one write, one sync ─► visible
+//! ```
+//! No block is executed before its certificate holds. A block that fails a check only ends the run: consensus then takes it
+//! by itself, and tells a lying peer from an invalid block.
+use super::{ClusterLedger, Ledger, cluster::decode};
+use crate::NodeError;
+use pervade_consensus::{ChainIdentity, DecidedBlock, ValidatorSet, Verifier};
+use pervade_evm_ext::KnownSenders;
+use pervade_storage::{ExecutedBlock, STAGED_BLOCKS_MAX, StagedBlocks};
+use std::sync::{Arc, LazyLock};
+
+impl ClusterLedger {
+    /// [`Self::decide`] for `decided`, together with a prefix of the unchecked blocks `following`. Returns all that were
+    /// committed. The run ends where the validator set changes, and once it has used the gas of one full block, which bounds
+    /// its time and memory.
+    ///
+    /// # Errors
+    /// As [`Self::decide`]; none for what is wrong with `following`.
+    pub fn decide_run(
+        &mut self,
+        decided: &DecidedBlock,
+        following: &[DecidedBlock],
+        verifier: &dyn Verifier,
+        known: KnownSenders<'_>,
+    ) -> Result<Vec<ExecutedBlock>, NodeError> {
+        let DecidedBlock { certificate, body } = decided;
+        let (hash, encoded) = (certificate.block_hash, certificate.encoded().into());
+        let set =
+            if following.is_empty() { None } else { ValidatorSet::new(&self.validators(certificate.height)?).ok() };
+        let Some(set) = set else { return Ok(vec![self.decide(hash, body, encoded, known)?]) };
+        let first = self.take_decided(hash, body, known)?;
+        let (ledger, mut difficulty) = (self.ledger(), first.total_difficulty);
+        let mut staged = StagedBlocks::new(ledger.storage());
+        staged.push(first, encoded)?;
+
+        let chain = ChainIdentity { chain_id: ledger.spec().chain_id(), genesis_hash: ledger.spec().genesis_hash() };
+        // Each is checked by the thread that gets to it first.
+        let proofs: Vec<_> = following
+            .iter()
+            .take(STAGED_BLOCKS_MAX - 1)
+            .map(|block| LazyLock::new(|| block.certificate.verify(&chain, &set, verifier).is_ok()))
+            .collect();
+        rayon::in_place_scope_fifo(|scope| {
+            for proof in proofs.iter().skip(1) {
+                scope.spawn_fifo(move |_| _ = LazyLock::force(proof));
+            }
+            let mut gas = 0_u64;
+            for (DecidedBlock { certificate, body }, is_proved) in following.iter().zip(&proofs) {
+                let parent = staged.head().header();
+                gas = gas.saturating_add(parent.gas_used);
+                let is_same_set = parent.extra_data[..] == set.hash()[..];
+                if staged.is_full() || gas >= parent.gas_limit || !is_same_set || !**is_proved {
+                    break;
+                }
+                let named = (certificate.height, certificate.block_hash);
+                let executed = decode(body)
+                    .ok()
+                    .filter(|block| (block.header.number, block.header.hash_slow()) == named)
+                    .and_then(|block| Ledger::recover(block, known).ok())
+                    .and_then(|block| {
+                        ledger.validate_on(staged.head(), difficulty, &staged.view(), Arc::new(block)).ok()
+                    });
+                let Some(executed) = executed else { break };
+                difficulty = executed.total_difficulty;
+                staged.push(executed, certificate.encoded().into())?;
+            }
+            Ok(staged.commit()?)
+        })
+    }
+}
