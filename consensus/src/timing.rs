@@ -30,6 +30,8 @@ pub(crate) const REPEAT_JITTER_MS: u64 = 250;
 pub(crate) const MISSED_TURNS_DEAD: u32 = 2;
 /// A peer is ahead by one block: how long to expect to decide it ourselves before asking for it, milliseconds.
 pub(crate) const SYNC_GRACE_MS: u64 = 300;
+/// Least time between two requests for blocks to one peer, milliseconds: peers take more than 50 a second for a flood.
+pub(crate) const SYNC_PAUSE_MS: u64 = 22;
 /// A sync request without an answer is given up after this, milliseconds: a response of the largest size at 2 MB/s.
 pub(crate) const SYNC_TIMEOUT_MS: u64 = 8_000;
 /// The same for a head, milliseconds: it is one number.

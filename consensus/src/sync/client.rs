@@ -8,7 +8,7 @@ use crate::{
     PeerId,
     action::{Action, Offence},
     random::SplitMix64,
-    timing::{HEAD_POLL_MS, HEAD_TIMEOUT_MS, SYNC_GRACE_MS, SYNC_TIMEOUT_MS},
+    timing::{HEAD_POLL_MS, HEAD_TIMEOUT_MS, SYNC_GRACE_MS, SYNC_PAUSE_MS, SYNC_TIMEOUT_MS},
     wire::DecidedBlock,
 };
 use std::collections::BTreeMap;
@@ -46,6 +46,8 @@ struct Peer {
     head: u64,
     failures: u32,
     is_busy: bool,
+    /// It is not asked for blocks again before this time.
+    paused_until_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -71,9 +73,11 @@ impl SyncClient {
         self.requests.retain(|_, pending| pending.peer != *peer);
     }
 
-    /// Somebody is ahead: ask for a head at the next opportunity.
+    /// Somebody is ahead: ask for a head at the next opportunity, unless fetched blocks are waiting anyway.
     pub(crate) fn poll_soon(&mut self) {
-        self.next_poll_ms = 0;
+        if self.ready.is_empty() {
+            self.next_poll_ms = 0;
+        }
     }
 
     /// A new height is current: what is below is done.
@@ -171,6 +175,9 @@ impl SyncClient {
     /// Gives up what takes too long, and asks for what is missing. `height` is the current one.
     pub(crate) fn drive(&mut self, now_ms: u64, height: u64, random: &mut SplitMix64) -> Vec<Action> {
         let mut actions = Vec::new();
+        for peer in self.peers.values_mut() {
+            peer.paused_until_ms.take_if(|until_ms| *until_ms <= now_ms);
+        }
         let late: Vec<u64> =
             self.requests.iter().filter(|(_, pending)| pending.deadline_ms <= now_ms).map(|(id, _)| *id).collect();
         for id in late {
@@ -211,7 +218,8 @@ impl SyncClient {
         let late = self.requests.values().map(|pending| pending.deadline_ms).min();
         let grace = self.behind_since_ms.filter(|_| self.target() >= height && self.requests.is_empty());
         let grace = grace.map(|since| since.saturating_add(SYNC_GRACE_MS));
-        [late, grace].into_iter().flatten().fold(self.next_poll_ms, u64::min)
+        let pause = self.peers.values().filter_map(|peer| peer.paused_until_ms).min();
+        [late, grace, pause].into_iter().flatten().fold(self.next_poll_ms, u64::min)
     }
 
     fn ask(&mut self, peer: PeerId, request: SyncRequest, now_ms: u64) -> Action {
@@ -219,6 +227,9 @@ impl SyncClient {
         let id = self.next_id;
         if let Some(known) = self.peers.get_mut(&peer) {
             known.is_busy = true;
+            if request != SyncRequest::Head {
+                known.paused_until_ms = Some(now_ms.saturating_add(SYNC_PAUSE_MS));
+            }
         }
         let timeout_ms = if request == SyncRequest::Head { HEAD_TIMEOUT_MS } else { SYNC_TIMEOUT_MS };
         let deadline_ms = now_ms.saturating_add(timeout_ms);
@@ -278,7 +289,9 @@ impl SyncClient {
 
     /// An idle peer that claims to have `from`: one of those with the fewest failures.
     fn choose(&self, from: u64, random: &mut SplitMix64) -> Option<PeerId> {
-        let able = || self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.head >= from);
+        let able = || {
+            self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.paused_until_ms.is_none() && peer.head >= from)
+        };
         let fewest = able().map(|(_, peer)| peer.failures).min()?;
         let best: Vec<_> = able().filter(|(_, peer)| peer.failures == fewest).map(|(id, _)| id).collect();
         let chosen = usize::try_from(random.below(best.len() as u64)).unwrap_or(0);

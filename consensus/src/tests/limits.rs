@@ -181,3 +181,17 @@ fn a_full_window_is_refilled_by_whole_batches() {
     assert_eq!(client.following(690), blocks(691, 10));
     assert!(client.following(290).is_empty(), "a gap");
 }
+
+#[test]
+fn one_peer_is_asked_no_more_often_than_it_allows() {
+    let mut random = SplitMix64::new(1);
+    let mut client = SyncClient::default();
+    client.drive(0, 1, &mut random);
+    client.on_head(peer(0), 1_000);
+    let (id, peer, from, count) = asked(&client.drive(0, 1, &mut random)).remove(0);
+    client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), 1);
+    client.poll_soon();
+    assert!(client.drive(21, 1, &mut random).is_empty());
+    assert_eq!(client.next_ms(1), 22);
+    assert_eq!(asked(&client.drive(22, 1, &mut random)).len(), 1);
+}
