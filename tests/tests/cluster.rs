@@ -197,7 +197,7 @@ async fn a_new_node_gets_a_snapshot_from_four_validators_however_often_it_is_kil
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_a_snapshot_is_quicker_than_all_blocks() {
     let folder = tempfile::tempdir().unwrap();
-    let report = snapshot(folder.path(), 20_000, 3_000, 500).await.unwrap();
+    let report = snapshot(folder.path(), 20_000, 40_000, None).await.unwrap();
     println!("{report}");
     assert!(report.snap.elapsed < report.full.elapsed, "{report}");
 }

@@ -28,7 +28,7 @@ enum Command {
     Components(ComponentOptions),
     /// Blocks while requests and triggers wait, and when most of them are due at once
     Due(DueOptions),
-    /// Four validators on this machine next to a single node: transactions a second, CPU of each
+    /// Validators on this machine next to a development node, or an older version: transactions a second, CPU of each
     Cluster(ThroughputOptions),
     /// Time and disk that a unit of gas takes: every function of the precompiles, next to loops of SLOAD and SSTORE
     Gas(GasOptions),

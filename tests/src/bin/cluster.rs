@@ -5,7 +5,8 @@
 //! cluster latency  [--seconds 30] [--rate 100]               request on one node to receipt on another
 //! cluster one-dead [--blocks 50]                             block time with one of four dead
 //! cluster rejoin   [--blocks 10000]                          a validator that lost everything
-//! cluster snapshot [--accounts 200000] [--blocks 5000]       a new node by a snapshot, and one by executing all blocks
+//! cluster catch-up [--blocks 30000] [--old FILE]             empty blocks a second that a new node executes
+//! cluster snapshot [--accounts 1000000] [--blocks 200000]    a new node by a snapshot, and one by executing all blocks
 //! cluster partition [--seconds 20]                           two from two, then one from three; needs root
 //! cluster lossy    [--devices 20]                            devices behind links that lose half of all packets; needs root
 //! cluster recovery                                           half of the disks lost, brought back by hand
@@ -19,8 +20,8 @@
 use clap::{Parser, Subcommand};
 use eyre::{bail, ensure};
 use pervade_tests::cluster::{
-    AbuseBounds, StepsReport, abuse, flips, hostile, kill_under_load, latency, lossy, lost_content, members, one_dead,
-    partition, recovery, rejoin, snapshot, upgrade,
+    AbuseBounds, StepsReport, abuse, catch_up, flips, hostile, kill_under_load, latency, lossy, lost_content, members,
+    one_dead, partition, recovery, rejoin, snapshot, upgrade,
 };
 use std::{path::PathBuf, time::Duration};
 
@@ -130,14 +131,32 @@ enum Scenario {
     /// How long a new node takes that begins with a snapshot from its peers, next to one that executes all blocks
     Snapshot {
         /// Accounts of the state
-        #[arg(long, default_value_t = 200_000)]
+        #[arg(long, default_value_t = 1_000_000)]
         accounts: u64,
         /// Blocks of the chain
-        #[arg(long, default_value_t = 5_000)]
+        #[arg(long, default_value_t = 200_000)]
         blocks: u64,
-        /// Transfers a second while they are made
-        #[arg(long, default_value_t = 500)]
-        rate: u32,
+        /// Binary of an older version, whose catch-up is the baseline [default: 800 blocks a second]
+        #[arg(long)]
+        old: Option<PathBuf>,
+        /// Fails unless a snapshot that peers have ready is so many times as quick as the baseline
+        #[arg(long, default_value_t = 20.0)]
+        speedup: f64,
+        /// Fails unless every node that begins with a snapshot stays below this memory, MiB
+        #[arg(long, default_value_t = 400.0)]
+        memory: f64,
+    },
+    /// How many empty blocks a second a new node fetches and executes
+    CatchUp {
+        /// Blocks of the chain
+        #[arg(long, default_value_t = 30_000)]
+        blocks: u64,
+        /// Binary of an older version, whose catch-up is the baseline [default: 800 blocks a second]
+        #[arg(long)]
+        old: Option<PathBuf>,
+        /// Fails unless it is so many times as quick as the baseline
+        #[arg(long, default_value_t = 3.0)]
+        speedup: f64,
     },
     /// A validator that lost its data directory comes back
     Rejoin {
@@ -182,8 +201,18 @@ async fn main() -> eyre::Result<()> {
                 report.elapsed.as_secs_f64()
             );
         }
-        Scenario::Snapshot { accounts, blocks, rate } => {
-            println!("{}", snapshot(folder.path(), accounts, blocks, rate).await?);
+        Scenario::Snapshot { accounts, blocks, old, speedup, memory } => {
+            let report = snapshot(folder.path(), accounts, blocks, old.as_deref()).await?;
+            println!("{report}");
+            for node in [report.first, report.snap, report.hindered] {
+                ensure!(node.memory_mib < memory, "--memory {memory}: a new node took {:.0} MiB", node.memory_mib);
+            }
+            ensure!(report.speedup(&report.snap) >= speedup, "--speedup {speedup} is not reached");
+        }
+        Scenario::CatchUp { blocks, old, speedup } => {
+            let report = catch_up(folder.path(), blocks, old.as_deref()).await?;
+            println!("{report}");
+            ensure!(report.speedup() >= speedup, "--speedup {speedup} is not reached");
         }
         Scenario::Rejoin { blocks } => println!("{}", rejoin(folder.path(), blocks).await?),
         Scenario::Members { rate } => tell(&members(folder.path(), rate).await?)?,

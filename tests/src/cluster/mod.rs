@@ -44,7 +44,7 @@ pub use namespaces::Namespaces;
 pub use network::LocalCluster;
 pub use partition::{LeaderReport, PartitionReport, partition};
 pub use scenario::{KillReport, PaceReport, RejoinReport, kill_under_load, latency, one_dead, recovery, rejoin};
-pub use snapshot::{NewNode, SnapshotReport, snapshot};
+pub use snapshot::{CatchUpReport, NewNode, SnapshotReport, catch_up, snapshot};
 pub use steps::StepsReport;
 pub use throughput::{ThroughputOptions, ThroughputReport, throughput};
 pub use upgrade::upgrade;

@@ -12,6 +12,7 @@ use pervade_node::{
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
+    process::Command,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use tokio::task::JoinSet;
@@ -53,24 +54,42 @@ impl LocalCluster {
         hosts: Vec<String>,
         port: u16,
     ) -> eyre::Result<Self> {
-        let plan = TestnetPlan {
-            validators,
-            chain_id: 1337,
-            block_period_ms,
-            empty_block_period_ms: 2_000,
-            gas_limit: 200_000_000,
-            balance_ether: 10_000,
-            public_accounts: true,
-            hosts,
-            port,
-            http_port: 0,
-            metrics_port: 0,
-        };
+        let plan = plan(validators, block_period_ms, hosts, port);
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-        let testnet = Testnet::create(dir, &plan, now)?;
+        Testnet::create(dir, &plan, now)?;
+        Self::open(dir, &plan)
+    }
+
+    /// [`Self::create`] by the binary of another version, which then runs the validators: it may not read the settings and
+    /// genesis files of this one. With none, by this version.
+    ///
+    /// # Errors
+    /// Its `testnet init` fails.
+    pub fn create_by(binary: Option<&Path>, dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
+        let Some(binary) = binary else { return Self::create(dir, validators, block_period_ms) };
+        let binary = binary.canonicalize().wrap_err_with(|| binary.display().to_string())?;
+        let plan = plan(validators, block_period_ms, Vec::new(), free_port_range(validators)?);
+        let output = Command::new(&binary)
+            .args(["testnet", "init", "--dir"])
+            .arg(dir)
+            .arg(format!("--validators={validators}"))
+            .arg(format!("--chain-id={}", plan.chain_id))
+            .arg(format!("--block-period-ms={block_period_ms}"))
+            .arg(format!("--empty-block-period-ms={}", plan.empty_block_period_ms))
+            .arg(format!("--gas-limit={}", plan.gas_limit))
+            .arg(format!("--port={}", plan.port))
+            .output()?;
+        if !output.status.success() {
+            bail!("{} testnet init: {}", binary.display(), String::from_utf8_lossy(&output.stderr));
+        }
+        Ok(Self { binary: Some(binary), ..Self::open(dir, &plan)? })
+    }
+
+    fn open(dir: &Path, plan: &TestnetPlan) -> eyre::Result<Self> {
+        let validators = plan.validators;
         let peers = (0..validators)
             .map(|index| {
-                let file = testnet.validators[index].dir.join("nodekey");
+                let file = dir.join(format!("node{index}/nodekey"));
                 let key = std::fs::read_to_string(&file).wrap_err_with(|| file.display().to_string())?;
                 let peer =
                     key.lines().find_map(|line| line.strip_prefix("peer:")).ok_or_else(|| eyre!("no peer id"))?;
@@ -348,6 +367,22 @@ impl LocalCluster {
             }
         }
         Ok(())
+    }
+}
+
+fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) -> TestnetPlan {
+    TestnetPlan {
+        validators,
+        chain_id: 1337,
+        block_period_ms,
+        empty_block_period_ms: 2_000,
+        gas_limit: 200_000_000,
+        balance_ether: 10_000,
+        public_accounts: true,
+        hosts,
+        port,
+        http_port: 0,
+        metrics_port: 0,
     }
 }
 

@@ -1,19 +1,25 @@
-//! How much four validators on one machine take, next to a single node on the same machine.
-use super::{LocalCluster, network::block, network::height};
+//! How much validators on one machine take, next to a development node and to an older version.
+use super::{Load, LocalCluster, network::block, network::height};
 use crate::{
     harness::{NodeOptions, Rpc, RunningNode},
     load::{LoadOptions, Workload, run, table, usage_of},
 };
 use eyre::{WrapErr, ensure};
-use std::{fmt, path::Path, time::Duration};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 use tokio::runtime::Runtime;
 
 /// Longest wait for a first block.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
-/// Block period of both, milliseconds.
-const PERIOD_MS: u64 = 200;
-/// Gas limit of both.
+/// Transfers a second while the time to a receipt is measured.
+const RECEIPT_RATE: u32 = 70;
+/// Gas limit of all chains.
 const GAS_LIMIT: u64 = 200_000_000;
+/// Decimals of the table's figures.
+const DECIMALS: [usize; 4] = [0, 3, 3, 1];
 
 /// What is measured.
 #[derive(Debug, Clone, clap::Args)]
@@ -33,15 +39,29 @@ pub struct ThroughputOptions {
     /// Connections, each with one batch of 50 under way
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
+    /// Sizes of the networks that are measured beside the development node
+    #[arg(long, value_delimiter = ',', default_value = "4")]
+    pub validators: Vec<usize>,
+    /// Block period, milliseconds
+    #[arg(long, default_value_t = 200)]
+    pub period_ms: u64,
+    /// Seconds of light load before each run, for the time to a receipt; 0: not measured
+    #[arg(long, default_value_t = 0)]
+    pub receipt_seconds: u64,
+    /// Binary of an older version, run in turns with this one
+    #[arg(long, value_name = "FILE")]
+    pub old: Option<PathBuf>,
 }
 
-/// One run.
+/// One run. What was not measured is NaN.
 #[derive(Debug, Clone, Copy)]
 struct Run {
     /// Included transactions a second.
     rate: f64,
     /// CPU seconds per 10,000 transactions: of the node that takes them from clients, and of the others on average.
     cpu_per_10k: [f64; 2],
+    /// Median time from a request to its receipt under light load, milliseconds.
+    receipt_ms: f64,
 }
 
 /// Medians.
@@ -50,35 +70,74 @@ pub struct ThroughputReport {
     rows: Vec<Vec<String>>,
 }
 
-/// Runs everything, a single node and a cluster in turns.
+/// Runs everything, all kinds of networks and both versions in turns.
 ///
 /// # Errors
 /// A node does not start, or a run is without a verified result.
 pub fn throughput(dir: &Path, options: &ThroughputOptions) -> eyre::Result<ThroughputReport> {
     let runtime = Runtime::new()?;
+    let old = options.old.as_ref().map(|old| old.canonicalize().wrap_err("--old")).transpose()?;
+    // `None`: this version; the development node.
+    let versions: Vec<_> = [None].into_iter().chain(old.as_deref().map(Some)).collect();
+    let networks: Vec<_> = [None].into_iter().chain(options.validators.iter().copied().map(Some)).collect();
     let mut rows = Vec::new();
-    for workload in &options.workloads {
-        let (mut single, mut cluster) = (Vec::new(), Vec::new());
-        for index in 0..options.runs.max(1) {
-            let folder = |name: &str| dir.join(format!("{name}-{}-{index}", workload.name()));
-            single.push(run_single(&runtime, &folder("single"), *workload, options)?);
-            cluster.push(run_cluster(&runtime, &folder("cluster"), *workload, options)?);
+    for &workload in &options.workloads {
+        let mut runs = vec![[Vec::new(), Vec::new()]; networks.len()];
+        for _ in 0..options.runs.max(1) {
+            for (network, runs) in networks.iter().zip(&mut runs) {
+                for (&binary, runs) in versions.iter().zip(runs) {
+                    let folder = tempfile::tempdir_in(dir)?;
+                    runs.push(match *network {
+                        None => run_single(&runtime, folder.path(), binary, workload, options)?,
+                        Some(validators) => {
+                            let cluster =
+                                LocalCluster::create_by(binary, folder.path(), validators, options.period_ms)?;
+                            run_cluster(&runtime, cluster, workload, options)?
+                        }
+                    });
+                }
+            }
         }
-        rows.push(row(workload.name(), "single node", &single));
-        rows.push(row(workload.name(), "4 validators", &cluster));
+        for (network, [this, old]) in networks.iter().zip(&runs) {
+            let nodes = match network {
+                None => "development node".to_owned(),
+                Some(1) => "1 validator".to_owned(),
+                Some(validators) => format!("{validators} validators"),
+            };
+            let this = medians(this);
+            rows.push(row([workload.name(), &nodes, "this"], this, DECIMALS));
+            if !old.is_empty() {
+                let old = medians(old);
+                let ratios = std::array::from_fn(|column| this[column] / old[column]);
+                rows.push(row([workload.name(), &nodes, "old"], old, DECIMALS));
+                rows.push(row([workload.name(), &nodes, "this/old"], ratios, [3; 4]));
+            }
+        }
     }
     Ok(ThroughputReport { rows })
 }
 
-fn run_single(runtime: &Runtime, dir: &Path, workload: Workload, options: &ThroughputOptions) -> eyre::Result<Run> {
-    std::fs::create_dir_all(dir)?;
-    let node = NodeOptions::dev(&dir.join("data")).arg("--dev.period").arg(format!("{PERIOD_MS}ms"));
+fn run_single(
+    runtime: &Runtime,
+    dir: &Path,
+    binary: Option<&Path>,
+    workload: Workload,
+    options: &ThroughputOptions,
+) -> eyre::Result<Run> {
+    let mut node = NodeOptions::dev(&dir.join("data")).arg("--dev.period").arg(format!("{}ms", options.period_ms));
+    if let Some(binary) = binary {
+        node = node.binary(binary);
+    }
     let node = runtime.block_on(RunningNode::start(&node.arg("--dev.gaslimit").arg(GAS_LIMIT.to_string())))?;
     measure(runtime, &[&node], workload, options)
 }
 
-fn run_cluster(runtime: &Runtime, dir: &Path, workload: Workload, options: &ThroughputOptions) -> eyre::Result<Run> {
-    let mut cluster = LocalCluster::create(dir, 4, PERIOD_MS)?;
+fn run_cluster(
+    runtime: &Runtime,
+    mut cluster: LocalCluster,
+    workload: Workload,
+    options: &ThroughputOptions,
+) -> eyre::Result<Run> {
     runtime.block_on(cluster.start_all())?;
     runtime.block_on(cluster.node(0).wait_for_height(1, BLOCK_MAX))?;
     let nodes: Vec<&RunningNode> = (0..cluster.len()).map(|index| cluster.node(index)).collect();
@@ -98,6 +157,7 @@ fn measure(
     workload: Workload,
     options: &ThroughputOptions,
 ) -> eyre::Result<Run> {
+    let receipt_ms = runtime.block_on(receipt_ms(nodes[0], options.receipt_seconds))?;
     let load = LoadOptions {
         url: nodes[0].rpc.url().to_owned(),
         workload,
@@ -119,7 +179,20 @@ fn measure(
     let per_10k = |cpu_s: f64| cpu_s * 10_000.0 / transactions as f64;
     let others = used.get(1..).filter(|others| !others.is_empty());
     let others = others.map_or(f64::NAN, |others| others.iter().sum::<f64>() / others.len() as f64);
-    Ok(Run { rate: report.rate(), cpu_per_10k: [per_10k(used[0]), per_10k(others)] })
+    Ok(Run { rate: report.rate(), cpu_per_10k: [per_10k(used[0]), per_10k(others)], receipt_ms })
+}
+
+async fn receipt_ms(node: &RunningNode, seconds: u64) -> eyre::Result<f64> {
+    if seconds == 0 {
+        return Ok(f64::NAN);
+    }
+    let url = node.rpc.url().to_owned();
+    let load = Load::start(vec![url.clone()], url, RECEIPT_RATE);
+    // It ends between two bursts: a request that is cut off would be waited for in vain.
+    tokio::time::sleep(Duration::from_secs(seconds) + Duration::from_millis(100)).await;
+    let report = load.finish(BLOCK_MAX).await;
+    ensure!(report.seen > 0, "no receipt came:\n{}", node.log_tail());
+    Ok(report.latencies.p50.as_secs_f64() * 1e3)
 }
 
 async fn transactions(node: &Rpc, first: u64, last: u64) -> eyre::Result<u64> {
@@ -131,25 +204,33 @@ async fn transactions(node: &Rpc, first: u64, last: u64) -> eyre::Result<u64> {
     Ok(count)
 }
 
-fn row(workload: &str, name: &str, runs: &[Run]) -> Vec<String> {
-    let median = |value: &dyn Fn(&Run) -> f64| {
-        let mut values: Vec<f64> = runs.iter().map(value).collect();
+/// In the order of the table's columns.
+fn medians(runs: &[Run]) -> [f64; 4] {
+    std::array::from_fn(|column| {
+        let figure = |run: &Run| [run.rate, run.cpu_per_10k[0], run.cpu_per_10k[1], run.receipt_ms][column];
+        let mut values: Vec<f64> = runs.iter().map(figure).collect();
         values.sort_by(f64::total_cmp);
         values[values.len() / 2]
-    };
-    let others = median(&|run| run.cpu_per_10k[1]);
-    vec![
-        workload.into(),
-        name.into(),
-        format!("{:.0}", median(&|run| run.rate)),
-        format!("{:.3}", median(&|run| run.cpu_per_10k[0])),
-        if others.is_nan() { "-".into() } else { format!("{others:.3}") },
-    ]
+    })
+}
+
+fn row(names: [&str; 3], figures: [f64; 4], decimals: [usize; 4]) -> Vec<String> {
+    let cell =
+        |(figure, decimals): (f64, usize)| if figure.is_nan() { "-".into() } else { format!("{figure:.decimals$}") };
+    names.map(String::from).into_iter().chain(figures.into_iter().zip(decimals).map(cell)).collect()
 }
 
 impl fmt::Display for ThroughputReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let head = ["workload", "nodes", "included/s", "CPU s/10,000, asked node", "each other node"];
+        let head = [
+            "workload",
+            "nodes",
+            "version",
+            "included/s",
+            "CPU s/10,000, asked node",
+            "each other node",
+            "receipt, ms",
+        ];
         write!(f, "{}", table(&head, &self.rows))
     }
 }

@@ -16,8 +16,7 @@ const BETWEEN: u64 = 10;
 /// A fork, different states, or a node that does not get in step.
 pub async fn upgrade(dir: &Path, old: &Path, per_second: u32) -> eyre::Result<StepsReport> {
     let old = fs::canonicalize(old)?;
-    let mut cluster = LocalCluster::create(dir, 4, 200)?;
-    cluster.set_binary(Some(&old));
+    let mut cluster = LocalCluster::create_by(Some(&old), dir, 4, 200)?;
     cluster.start_all().await?;
     cluster.node(0).wait_for_height(1, WAIT).await?;
     let from = height(&cluster.node(0).rpc).await?;

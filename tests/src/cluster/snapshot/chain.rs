@@ -1,0 +1,92 @@
+//! A network with a long chain, built and certified offline with its validators' keys.
+use super::accounts::making;
+use crate::cluster::{LocalCluster, progress::Progress, steps::WAIT};
+use eyre::ensure;
+use pervade_consensus::{
+    ChainIdentity, CommitCertificate, CommitSignature, Secp256k1Signer, Signer, VoteKind, signing::digest,
+};
+use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
+use pervade_node::{datadir::DataDir, ledger::Ledger};
+use pervade_storage::StorageOptions;
+use std::{path::Path, process::Command, time::Duration};
+
+const VALIDATORS: usize = 4;
+/// Signatures of a certificate: validators decide as soon as they have so many.
+const QUORUM: usize = 3;
+/// Transactions of a block that makes accounts: below half of its gas, so that the base fee does not rise.
+const TRANSACTIONS_MAX: usize = 6;
+/// Blocks between two lines about how far it is.
+const TOLD_BLOCKS: u64 = 20_000;
+
+struct Candidates<I>(I);
+
+impl<I: Iterator<Item = ProposalTransaction>> TransactionSource for Candidates<I> {
+    fn next(&mut self) -> Option<ProposalTransaction> {
+        self.0.next()
+    }
+
+    fn refuse(&mut self) {}
+}
+
+/// Running validators of this version with so many blocks. The first make the accounts, the others are empty. The genesis
+/// file is one that the binary `old` can read.
+pub(super) async fn start(
+    dir: &Path,
+    old: Option<&Path>,
+    accounts: u64,
+    blocks: u64,
+    progress: &Progress,
+) -> eyre::Result<LocalCluster> {
+    let mut cluster = LocalCluster::create_by(old, dir, VALIDATORS, 0)?;
+    cluster.set_binary(None);
+    build(&cluster, accounts, blocks, progress)?;
+    for index in 1..VALIDATORS {
+        let (from, to) = (DataDir::new(cluster.datadir(0)).database(), cluster.datadir(index));
+        std::fs::create_dir_all(&to)?;
+        ensure!(Command::new("cp").arg("-R").arg(&from).arg(to).status()?.success(), "cannot copy {}", from.display());
+    }
+    cluster.start_with(&Vec::from_iter(0..VALIDATORS), &["--validator.unsigned"]).await?;
+    cluster.node(0).wait_for_height(blocks + 1, WAIT).await?;
+    progress.say("the validators go on with the chain");
+    Ok(cluster)
+}
+
+/// Writes the chain into the first validator's data directory.
+fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress) -> eyre::Result<()> {
+    let (spec, storage) =
+        DataDir::new(cluster.datadir(0)).open_chain(Some(cluster.genesis()), StorageOptions::default())?;
+    let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
+    let timestamp = spec.genesis_header().timestamp;
+    let ledger = Ledger::open(spec, storage)?;
+    let mut signers = Vec::new();
+    for index in 0..QUORUM {
+        let key = cluster.signer(index)?;
+        signers.push((key.address(), Secp256k1Signer::new(&key.to_bytes())?));
+    }
+    signers.sort_by_key(|(address, _)| *address);
+    let mut transactions = making(accounts)?.into_iter();
+    let needed = transactions.len().div_ceil(TRANSACTIONS_MAX) as u64;
+    ensure!(blocks >= needed, "--blocks: {accounts} accounts need at least {needed}");
+    for height in 1..=blocks {
+        let attributes =
+            ProposalAttributes { timestamp, proposer: signers[height as usize % QUORUM].0, time_max: Duration::MAX };
+        let count = transactions.len().min(TRANSACTIONS_MAX);
+        let executed = ledger.propose(&attributes, &mut Candidates(transactions.by_ref().take(count)))?.executed;
+        let succeeded = executed.receipts.iter().filter(|receipt| receipt.status.coerce_status()).count();
+        ensure!(succeeded == count, "block {height}: {succeeded} of {count} transactions succeeded");
+        let block_hash = executed.block.hash;
+        let vote = digest(&chain.vote_bytes(VoteKind::Precommit, height, 0, block_hash));
+        let signatures = signers
+            .iter()
+            .map(|(address, key)| CommitSignature { address: *address, signature: key.sign(vote) })
+            .collect();
+        let certificate = CommitCertificate { height, round: 0, block_hash, signatures };
+        ledger.commit_unsynced(executed, Some(&certificate.encoded().into()))?;
+        if height % TOLD_BLOCKS == 0 {
+            progress.say(format_args!("{height} of {blocks} blocks are made"));
+        }
+    }
+    ledger.sync()?;
+    // Or four validators would compact their copies during the measurement.
+    Ok(ledger.storage().settle()?)
+}
