@@ -14,11 +14,11 @@ use crate::{
         meta,
     },
     columns::Column,
+    directory::{Committing, Store},
     log_index,
     overlay::Tip,
     recent::RecentBlock,
     seal::{put_seal, validator_change},
-    shared::{Committing, Store},
 };
 use alloy_primitives::{B256, Bytes};
 use crossbeam_channel::TrySendError;

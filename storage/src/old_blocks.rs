@@ -10,7 +10,7 @@ use crate::{
     backend::Batch,
     codec::{key::block_key, meta},
     columns::Column,
-    shared::Store,
+    directory::Store,
     unwind::{delete_content, delete_header},
 };
 use std::sync::atomic::Ordering;

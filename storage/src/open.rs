@@ -12,10 +12,10 @@ use crate::{
     blocks::read_block,
     codec::{FORMAT_VERSION, block::decode_header, key::block_key, meta},
     columns::{Column, block_cache, database_options},
+    directory::{Markers, Store},
     genesis,
     memory_disk::MemoryDisk,
     overlay::Tip,
-    shared::{Markers, Store},
     witness::{HeadNotes, Witness},
     writer::Queue,
 };

@@ -6,7 +6,7 @@ use crate::{
     backend::{Batch, Purpose},
     codec::{Cursor, key::block_key},
     columns::Column,
-    shared::Store,
+    directory::Store,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, keccak256};

@@ -1,6 +1,6 @@
 //! [`Storage`]: one data directory.
 use crate::{
-    ExecutedBlock, HistoryMode, MemoryDisk, RecoveredBlock, StateView, StorageError, StorageOptions, shared::Store,
+    ExecutedBlock, HistoryMode, MemoryDisk, RecoveredBlock, StateView, StorageError, StorageOptions, directory::Store,
     writer::Writer,
 };
 use alloy_primitives::B256;

@@ -11,9 +11,9 @@ use crate::{
     },
     columns::Column,
     commit::note,
+    directory::Store,
     history, log_index, observations,
     open::read_tip,
-    shared::Store,
 };
 use std::sync::{Arc, atomic::Ordering};
 

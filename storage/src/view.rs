@@ -7,9 +7,9 @@ use crate::{
     },
     columns::Column,
     content::{self, ContentRef},
+    directory::Store,
     history::{self, Past},
     overlay::Tip,
-    shared::Store,
     trie::{NodeReader, leaves_from, prove},
 };
 use alloy_consensus::{TrieAccount, constants::KECCAK_EMPTY};

@@ -8,7 +8,8 @@
 //! Blocks that follow each other quickly change the same accounts and the same upper trie nodes. So the writer lets a few
 //! come together: of a group only the last value of each key becomes the current one. Meanwhile the layers answer.
 use crate::{
-    StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, history, old_blocks, shared::Store,
+    StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, directory::Store, history,
+    old_blocks,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{

@@ -17,9 +17,9 @@ use crate::{
         meta::decode_u64,
     },
     columns::Column,
+    directory::Store,
     genesis::StoredNodes,
     logs_bloom,
-    shared::Store,
     trie::visit_leaves,
 };
 use alloy_consensus::{

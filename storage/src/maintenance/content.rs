@@ -16,7 +16,7 @@ use crate::{
     },
     columns::Column,
     content::{self, ContentRef, hash_of, put_reference},
-    shared::Store,
+    directory::Store,
 };
 use alloy_primitives::{B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::PRECOMPILE_ADDRESSES;

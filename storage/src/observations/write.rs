@@ -11,7 +11,7 @@ use crate::{
         },
     },
     columns::Column,
-    shared::Store,
+    directory::Store,
 };
 use std::sync::atomic::Ordering;
 

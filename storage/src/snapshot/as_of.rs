@@ -11,8 +11,8 @@ use crate::{
     backend::Purpose,
     codec::{key::StateKey, meta::decode_u64},
     columns::Column,
+    directory::Store,
     records::Records,
-    shared::Store,
 };
 use std::sync::atomic::Ordering;
 

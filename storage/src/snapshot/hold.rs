@@ -1,5 +1,5 @@
 //! [`HeldState`]: a state that does not leave the history window while it is read.
-use crate::{Storage, StorageError, shared::Store};
+use crate::{Storage, StorageError, directory::Store};
 use std::sync::{Arc, atomic::Ordering};
 
 /// The state after a block, and all later ones, stay until this is dropped.
