@@ -38,6 +38,7 @@ mod admission;
 mod call;
 pub mod canonical;
 mod code_cache;
+mod context;
 mod environment;
 mod error;
 mod evm;
@@ -62,18 +63,19 @@ mod system_handler;
 mod trace;
 mod wide_price;
 
-pub use admission::{AdmissionError, IntrinsicGas, check_transaction, intrinsic_gas};
+pub use admission::{AdmissionError, IntrinsicGas, check_fork_independent, check_transaction};
 pub use call::{
     AccessListResult, AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, CallResult,
     StateOverrides, call, create_access_list, estimate_gas, halt_message, revert_reason,
 };
 pub use code_cache::CODE_CACHE_BYTES_MAX;
+pub use context::{Control, PervadeContext};
 pub use environment::{is_merged, precompile_names};
 pub use error::{BlockError, ExecutionError};
-pub use evm::{Control, PervadeContext, PervadeEvm};
+pub use evm::PervadeEvm;
 pub use execute::execute_block;
 pub use executor::{BlockExecutor, BlockOutcome, TransactionError};
-pub use header::{check_transaction_form, is_merged_after, validate_block};
+pub use header::{is_merged_after, validate_block};
 pub use propose::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 // What some answers consist of.
 pub use pervade_precompiles::{
@@ -81,7 +83,7 @@ pub use pervade_precompiles::{
     semantics::StoredMapping,
 };
 pub use questions::{binding, database_entries, database_page, governance, mapping, things};
-pub use recover::{recover_block, recover_senders};
+pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
     BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, PlacedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,
     SimulatedCall, SimulationEnvironment, SimulationError, TRANSFER_LOG_ADDRESS, TransactionDefaults, TransactionRule,

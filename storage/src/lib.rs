@@ -39,6 +39,7 @@
 )]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod backend;
 mod bell;
 mod block;
 mod blocks;
@@ -47,8 +48,8 @@ mod codec;
 mod columns;
 mod commit;
 mod content;
-mod database;
 mod direction;
+mod directory;
 mod error;
 mod genesis;
 mod history;
@@ -67,8 +68,8 @@ mod recent;
 mod records;
 mod seal;
 mod snapshot;
+mod staged;
 mod storage;
-mod store;
 pub mod trie;
 mod unwind;
 mod update;
@@ -98,6 +99,7 @@ pub use seal::{EVIDENCE_PER_HEIGHT_MAX, Evidence, ValidatorChange};
 pub use snapshot::{
     Begun, CertifiedChange, HeldState, KeptContent, PART_RECORDS_MAX, Restore, SnapshotHead, StateItem, StatePart,
 };
+pub use staged::{STAGED_BLOCKS_MAX, StagedBlocks};
 pub use storage::{SUBSCRIBER_BLOCKS_MAX, Storage};
 pub use update::StateUpdate;
 pub use view::{HashedAccount, HashedSlot, NAMED_ACCOUNTS_MAX, NAMED_SLOTS_MAX, StateView};

@@ -1,14 +1,14 @@
 //! Fetches decided blocks from peers that claim to have them.
 //!
 //! A peer's head is a claim and costs nothing: a peer that does not make it good is asked last, and is believed no further
-//! than it got, until it says something new. Whether blocks are true is for the machine to check, one height at a time, when
-//! it knows the set that decides that height.
+//! than it got, until it says something new. Whether blocks are true is checked later, when the set that decides
+//! their height is known.
 use super::{SYNC_BATCH_MAX, SyncRequest, SyncResponse};
 use crate::{
     PeerId,
     action::{Action, Offence},
     random::SplitMix64,
-    timing::{HEAD_POLL_MS, HEAD_TIMEOUT_MS, SYNC_GRACE_MS, SYNC_TIMEOUT_MS},
+    timing::{HEAD_POLL_MS, HEAD_TIMEOUT_MS, SYNC_GRACE_MS, SYNC_PAUSE_MS, SYNC_TIMEOUT_MS},
     wire::DecidedBlock,
 };
 use std::collections::BTreeMap;
@@ -46,6 +46,8 @@ struct Peer {
     head: u64,
     failures: u32,
     is_busy: bool,
+    /// It is not asked for blocks again before this time.
+    paused_until_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -71,9 +73,11 @@ impl SyncClient {
         self.requests.retain(|_, pending| pending.peer != *peer);
     }
 
-    /// Somebody is ahead: ask for a head at the next opportunity.
+    /// Somebody is ahead: ask for a head at the next opportunity, unless fetched blocks are waiting anyway.
     pub(crate) fn poll_soon(&mut self) {
-        self.next_poll_ms = 0;
+        if self.ready.is_empty() {
+            self.next_poll_ms = 0;
+        }
     }
 
     /// A new height is current: what is below is done.
@@ -99,6 +103,12 @@ impl SyncClient {
     /// The block of this height, if it is here.
     pub(crate) fn ready(&self, height: u64) -> Option<&Fetched> {
         self.ready.get(&height)
+    }
+
+    /// The blocks after this height that are here, up to the first gap; at most [`SYNC_BATCH_MAX`].
+    pub(crate) fn following(&self, height: u64) -> Vec<DecidedBlock> {
+        let heights = height.saturating_add(1)..=height.saturating_add(SYNC_BATCH_MAX);
+        heights.map_while(|at| Some(self.ready.get(&at)?.block.clone())).collect()
     }
 
     /// A peer sent what is not true: nothing of it is kept.
@@ -165,6 +175,9 @@ impl SyncClient {
     /// Gives up what takes too long, and asks for what is missing. `height` is the current one.
     pub(crate) fn drive(&mut self, now_ms: u64, height: u64, random: &mut SplitMix64) -> Vec<Action> {
         let mut actions = Vec::new();
+        for peer in self.peers.values_mut() {
+            peer.paused_until_ms.take_if(|until_ms| *until_ms <= now_ms);
+        }
         let late: Vec<u64> =
             self.requests.iter().filter(|(_, pending)| pending.deadline_ms <= now_ms).map(|(id, _)| *id).collect();
         for id in late {
@@ -205,7 +218,8 @@ impl SyncClient {
         let late = self.requests.values().map(|pending| pending.deadline_ms).min();
         let grace = self.behind_since_ms.filter(|_| self.target() >= height && self.requests.is_empty());
         let grace = grace.map(|since| since.saturating_add(SYNC_GRACE_MS));
-        [late, grace].into_iter().flatten().fold(self.next_poll_ms, u64::min)
+        let pause = self.peers.values().filter_map(|peer| peer.paused_until_ms).min();
+        [late, grace, pause].into_iter().flatten().fold(self.next_poll_ms, u64::min)
     }
 
     fn ask(&mut self, peer: PeerId, request: SyncRequest, now_ms: u64) -> Action {
@@ -213,6 +227,9 @@ impl SyncClient {
         let id = self.next_id;
         if let Some(known) = self.peers.get_mut(&peer) {
             known.is_busy = true;
+            if request != SyncRequest::Head {
+                known.paused_until_ms = Some(now_ms.saturating_add(SYNC_PAUSE_MS));
+            }
         }
         let timeout_ms = if request == SyncRequest::Head { HEAD_TIMEOUT_MS } else { SYNC_TIMEOUT_MS };
         let deadline_ms = now_ms.saturating_add(timeout_ms);
@@ -249,26 +266,32 @@ impl SyncClient {
     /// First heights that are neither here nor asked for.
     fn gap(&self, height: u64, target: u64) -> Option<(u64, u64)> {
         let is_full = self.ready_bytes >= READY_BYTES_MAX;
-        let end = if is_full { height } else { target.min(height.saturating_add(WINDOW)) };
+        // The window moves by whole batches: else each new height would be a request for one block.
+        let window_end = (height.saturating_add(WINDOW) / SYNC_BATCH_MAX).saturating_mul(SYNC_BATCH_MAX);
+        let end = if is_full { height } else { target.min(window_end) };
         let mut asked: Vec<(u64, u64)> = Vec::new();
         for pending in self.requests.values() {
             if let SyncRequest::Blocks { from, count } = pending.request {
                 asked.push((from, from.saturating_add(count)));
             }
         }
-        let is_missing =
-            |at: u64| !self.ready.contains_key(&at) && !asked.iter().any(|(from, end)| (*from..*end).contains(&at));
         if asked.len() >= REQUESTS_MAX {
             return None;
         }
-        let from = (height..=end).find(|at| is_missing(*at))?;
-        let count = (from..=end).take_while(|at| is_missing(*at)).take(SYNC_BATCH_MAX as usize).count() as u64;
+        let mut here = self.ready.range(height..).map(|(at, _)| *at).peekable();
+        let is_asked = |at: &u64| asked.iter().any(|(from, end)| (*from..*end).contains(at));
+        let mut missing = (height..=end).filter(|at| here.next_if_eq(at).is_none() && !is_asked(at)).peekable();
+        let from = *missing.peek()?;
+        let batch = from..from.saturating_add(SYNC_BATCH_MAX);
+        let count = batch.zip(missing).take_while(|(at, missing)| at == missing).count() as u64;
         Some((from, count))
     }
 
     /// An idle peer that claims to have `from`: one of those with the fewest failures.
     fn choose(&self, from: u64, random: &mut SplitMix64) -> Option<PeerId> {
-        let able = || self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.head >= from);
+        let able = || {
+            self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.paused_until_ms.is_none() && peer.head >= from)
+        };
         let fewest = able().map(|(_, peer)| peer.failures).min()?;
         let best: Vec<_> = able().filter(|(_, peer)| peer.failures == fewest).map(|(id, _)| id).collect();
         let chosen = usize::try_from(random.below(best.len() as u64)).unwrap_or(0);

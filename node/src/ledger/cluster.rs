@@ -16,12 +16,9 @@ use alloy_consensus::{
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_rlp::{Decodable, Encodable};
 use pervade_chainspec::{BeneficiaryRule, ValidatorConfig};
-use pervade_evm_ext::{BlockError, ProposalAttributes, TransactionSource};
+use pervade_evm_ext::{BlockError, KnownSenders, ProposalAttributes, TransactionSource};
 use pervade_storage::{Block, ExecutedBlock};
 use std::sync::Arc;
-
-/// Finds the sender of a transaction that was recovered before.
-pub type KnownSenders<'a> = &'a (dyn Fn(&B256) -> Option<Address> + Sync);
 
 /// Proposes, judges and commits the blocks of a network with validators.
 pub struct ClusterLedger {
@@ -111,15 +108,12 @@ impl ClusterLedger {
             return Ok(Verdict::Mismatch { reason: format!("hash: the header's is {found}") });
         }
         let valid = self.valid(&block.header);
-        let outcome = match self.check_beneficiary(&block.header)? {
-            Some(reason) => Err(reason),
-            None => match self.execute(block, known) {
-                Ok(executed) => Ok(executed),
-                Err(NodeError::Block { source, .. }) if !matches!(*source, BlockError::Storage(_)) => {
-                    Err(source.to_string())
-                }
-                Err(error) => return Err(error),
-            },
+        let outcome = match self.execute(block, known) {
+            Ok(executed) => Ok(executed),
+            Err(NodeError::Block { source, .. }) if !matches!(*source, BlockError::Storage(_)) => {
+                Err(source.to_string())
+            }
+            Err(error) => return Err(error),
         };
         match outcome {
             Ok(executed) => {
@@ -144,6 +138,18 @@ impl ClusterLedger {
         certificate: Bytes,
         known: KnownSenders<'_>,
     ) -> Result<ExecutedBlock, NodeError> {
+        let executed = self.take_decided(hash, bytes, known)?;
+        self.ledger.storage().commit_certified(executed.clone(), &certificate)?;
+        Ok(executed)
+    }
+
+    /// The outcome of a decided block. Forgets the other candidates.
+    pub(super) fn take_decided(
+        &mut self,
+        hash: B256,
+        bytes: &[u8],
+        known: KnownSenders<'_>,
+    ) -> Result<ExecutedBlock, NodeError> {
         let executed = match self.undecided.take(&hash) {
             Some(executed) => executed,
             None => {
@@ -158,7 +164,6 @@ impl ClusterLedger {
             let (number, source) = (executed.block.number(), BlockError::Invalid { field: "block", reason });
             return Err(NodeError::Block { number, hash, source: Box::new(source) });
         }
-        self.ledger.storage().commit_certified(executed.clone(), &certificate)?;
         Ok(executed)
     }
 
@@ -180,27 +185,10 @@ impl ClusterLedger {
         let paid = (rule == Some(BeneficiaryRule::Proposer)).then_some(header.beneficiary);
         Verdict::Valid { timestamp_s: header.timestamp, paid }
     }
-
-    /// Why the fees may not go where the header sends them. Here the round of a block is not known, so any of those who decide
-    /// it will do: agreement holds fresh proposals to the very one.
-    fn check_beneficiary(&self, header: &Header) -> Result<Option<String>, NodeError> {
-        let paid = header.beneficiary;
-        match self.ledger.spec().pervade().map(|pervade| pervade.beneficiary) {
-            Some(BeneficiaryRule::Fixed { address }) if paid != address => {
-                Ok(Some(format!("beneficiary: {paid}, the chain's is {address}")))
-            }
-            Some(BeneficiaryRule::Proposer) => {
-                let deciders = self.validators(header.number)?;
-                let one_of_them = deciders.iter().any(|validator| validator.account == paid);
-                Ok((!one_of_them).then(|| format!("beneficiary: {paid} is no validator's account")))
-            }
-            _ => Ok(None),
-        }
-    }
 }
 
 /// A block from its RLP, all of it.
-fn decode(mut bytes: &[u8]) -> Result<Block, String> {
+pub(super) fn decode(mut bytes: &[u8]) -> Result<Block, String> {
     let block = Block::decode(&mut bytes).map_err(|error| format!("block: RLP: {error}"))?;
     if bytes.is_empty() { Ok(block) } else { Err(format!("block: {} bytes follow it", bytes.len())) }
 }

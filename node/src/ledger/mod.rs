@@ -8,6 +8,7 @@
 //! Plain functions of the chain's rules and the stored head: no threads, no clock, no network. Whoever decides blocks
 //! (one validator's producer, an import, a consensus engine) drives it. What `propose` and `validate` return may be
 //! dropped freely: until `commit` nothing is written.
+mod catch_up;
 mod cluster;
 mod importer;
 mod proof;
@@ -15,20 +16,21 @@ mod recovery;
 mod undecided;
 mod validators;
 
-pub use cluster::{ClusterLedger, KnownSenders, ProposedBlock, Verdict};
+pub use cluster::{ClusterLedger, ProposedBlock, Verdict};
 pub use importer::{Importer, Trust};
 pub use proof::Certificates;
 pub use recovery::replay_lost_state;
 pub use validators::validators;
 
 use crate::NodeError;
-use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_chainspec::ChainSpec;
+use alloy_consensus::Header;
+use alloy_primitives::{Bytes, U256};
+use pervade_chainspec::{BeneficiaryRule, ChainSpec};
 use pervade_evm_ext::{
-    BlockError, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after, propose_block,
-    recover_block, validate_block,
+    BlockError, KnownSenders, Proposal, ProposalAttributes, TransactionSource, execute_block, is_merged_after,
+    propose_block, recover_block, validate_block,
 };
-use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, Storage, StorageError};
+use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError};
 use std::sync::Arc;
 
 /// Proposes, validates and commits blocks on the head of one data directory. Clones share it.
@@ -86,10 +88,7 @@ impl Ledger {
     ///
     /// # Errors
     /// A signature is invalid.
-    pub fn recover(
-        block: Block,
-        known: &(dyn Fn(&B256) -> Option<Address> + Sync),
-    ) -> Result<RecoveredBlock, NodeError> {
+    pub fn recover(block: Block, known: KnownSenders<'_>) -> Result<RecoveredBlock, NodeError> {
         let number = block.header.number;
         // Recovery takes the block, so that what an error needs is taken first: the hash costs little beside it.
         let hash = block.header.hash_slow();
@@ -102,21 +101,51 @@ impl Ledger {
     /// The block is invalid ([`NodeError::Block`] with field and reason), or the state cannot be read.
     pub fn validate(&self, block: Arc<RecoveredBlock>) -> Result<ExecutedBlock, NodeError> {
         let (number, hash) = (block.number(), block.hash);
-        self.validate_on_head(block).map_err(|e| NodeError::Block { number, hash, source: Box::new(e) })
+        let head = self.storage.head();
+        let before = total_difficulty(&self.storage, head.number())?;
+        self.validate_on(&head, before, &self.storage.latest_view(), block).map_err(|e| NodeError::Block {
+            number,
+            hash,
+            source: Box::new(e),
+        })
     }
 
-    fn validate_on_head(&self, block: Arc<RecoveredBlock>) -> Result<ExecutedBlock, BlockError> {
-        let head = self.storage.head();
+    /// `before` and `view`: total difficulty and state after `head`. The set that decides the block must be stored.
+    fn validate_on(
+        &self,
+        head: &RecoveredBlock,
+        before: U256,
+        view: &StateView,
+        block: Arc<RecoveredBlock>,
+    ) -> Result<ExecutedBlock, BlockError> {
         if block.header().parent_hash != head.hash {
             let reason =
                 format!("is {}, but the head is block {} ({})", block.header().parent_hash, head.number(), head.hash);
             return Err(BlockError::Invalid { field: "parentHash", reason });
         }
-        let before = total_difficulty(&self.storage, head.number())?;
         validate_block(&self.spec, head.header(), before, &block, &self.storage)?;
+        self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, before);
         let after = before.saturating_add(block.header().difficulty);
-        execute_block(&self.spec, &self.storage.latest_view(), block, merged, after)
+        execute_block(&self.spec, view, block, merged, after)
+    }
+
+    /// The round of a block is not known here, so any validator that decides it may be paid. Consensus holds fresh proposals
+    /// to their own proposer.
+    fn check_beneficiary(&self, header: &Header) -> Result<(), BlockError> {
+        let paid = header.beneficiary;
+        let reason = match self.spec.pervade().map(|pervade| pervade.beneficiary) {
+            Some(BeneficiaryRule::Fixed { address }) if paid != address => format!("{paid}, the chain's is {address}"),
+            Some(BeneficiaryRule::Proposer) => {
+                let deciders = validators(&self.spec, &self.storage, header.number)?;
+                if deciders.iter().any(|validator| validator.account == paid) {
+                    return Ok(());
+                }
+                format!("{paid} is no validator's account")
+            }
+            _ => return Ok(()),
+        };
+        Err(BlockError::Invalid { field: "beneficiary", reason })
     }
 
     /// Makes a block the head: durable when this returns. Its parent must be the head.

@@ -27,7 +27,7 @@ use tempfile::TempDir;
 /// Changes of the set that each chain here has.
 pub const CHANGES: u8 = 10;
 
-pub fn nobody(_: &B256) -> Option<Address> {
+pub fn nobody(_: &Transaction) -> Option<Address> {
     None
 }
 
@@ -90,6 +90,11 @@ fn register_thing() -> ProposalTransaction {
         possession: Bytes::new(),
     };
     send(&owner(), 0, THINGS_ADDRESS, call.abi_encode())
+}
+
+/// Uses two million gas: BLAKE2 F takes all that it is given if its input is empty.
+pub fn burn_gas(nonce: u64) -> ProposalTransaction {
+    send(&owner(), nonce, Address::with_last_byte(9), Vec::new())
 }
 
 fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
