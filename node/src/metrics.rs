@@ -104,7 +104,7 @@ fn describe() {
     describe_counter!("pervade_transactions_untold_total", "Accepted transactions that could not be told to peers");
     describe_gauge!("pervade_snapshot_pieces", "Pieces of the snapshot that this node begins with");
     describe_gauge!("pervade_snapshot_pieces_fetched", "Those that are there");
-    describe_counter!("pervade_snapshot_served_bytes", "Bytes of snapshots given to new nodes");
+    describe_counter!("pervade_snapshot_served_bytes", "Bytes of snapshots and old blocks given to new nodes");
     describe_gauge!("pervade_txpool_pending", "Transactions that can be executed now");
     describe_gauge!("pervade_txpool_queued", "Transactions that wait behind a nonce gap");
     describe_counter!("pervade_observations_total", "Canonical observations that this process has indexed");

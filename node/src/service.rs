@@ -357,6 +357,7 @@ fn cluster_settings(
         signer: config.signer(),
         declared_unsigned: config.validator.unsigned,
         snapshots: config.network.snapshots.then(|| datadir.snapshots()),
+        backfill: config.network.backfill,
         answers,
     })
 }

@@ -63,9 +63,9 @@ fn every_flag_of_a_node_is_a_key_of_the_file() {
     let network = ["--nodekey", "n", "--nat", "extip:192.0.2.1", "--chain", "g"];
     let gateway = ["--gateway", "c", "--gateway.key", "k", "--gateway.password", "p"];
     let table = dump(dir.path(), &[&optional[..], &network, &gateway].concat(), &[]).unwrap();
-    // Instead of a key.
+    // Instead of a key, and of --history.chain.
     let signer = ["--validator.signer", "tls://s:1", "--validator.signer-cert", "c", "--validator.signer-ca", "a"];
-    let with_signer = dump(dir.path(), &[&["--datadir", "d"][..], &signer].concat(), &[]).unwrap();
+    let with_signer = dump(dir.path(), &[&["--datadir", "d", "--backfill", "0"][..], &signer].concat(), &[]).unwrap();
     let help = Command::new(env!("CARGO_BIN_EXE_pervade")).args(["node", "--help"]).output().unwrap();
     let help = String::from_utf8(help.stdout).unwrap();
     let words = help.split(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '-');
@@ -79,7 +79,7 @@ fn every_flag_of_a_node_is_a_key_of_the_file() {
                 "config" | "dump-config" | "help" | "version" => true,
                 "gateway" => table[flag].get("config").is_some(),
                 "http" | "ws" | "dev" => table[flag].get("enabled").is_some(),
-                _ => table.contains_key(flag),
+                _ => table.contains_key(flag) || with_signer.contains_key(flag),
             },
         };
         assert!(known, "--{flag} is no key of the file");

@@ -4,7 +4,7 @@ mod network;
 
 use network::{
     files::{Record, assert_whole, forge_certificate, records, snapshot_of, written},
-    voted::{CHANGES, Voted, genesis_json, voted, walk},
+    voted::{CHANGES, Voted, certificate, genesis_json, nobody, propose, voted, walk, with_calldata},
 };
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
@@ -12,10 +12,10 @@ use pervade_node::{
     datadir::DataDir,
     ledger::Ledger,
     shutdown::Shutdown,
-    snapshot::{JoinStatus, RecordKind, SnapshotJoin, SnapshotStore},
+    snapshot::{Backfill, Destination, JoinStatus, RecordKind, SnapshotJoin, SnapshotReader, SnapshotStore, import},
 };
 use pervade_p2p::{ChainIdentity, Head, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, Protocol};
-use pervade_storage::{Begun, Restore, StorageOptions};
+use pervade_storage::{Begun, ExecutedBlock, LogFilter, Restore, StorageError, StorageOptions};
 use std::{
     fs,
     net::Ipv4Addr,
@@ -170,9 +170,7 @@ impl Newcomer {
         let taken = tokio::time::timeout(PATIENCE, join.run(1, None)).await.unwrap().unwrap();
         assert_eq!(taken, Some(OFFERED));
         join.end().await;
-        let genesis = self.dir.path().join("genesis.json");
-        let (spec, storage) = self.datadir.open_chain(Some(&genesis), StorageOptions::default()).unwrap();
-        let ledger = Ledger::open(spec, storage).unwrap();
+        let ledger = self.open();
         let hash = voted.storage().block_hash(OFFERED).unwrap().unwrap();
         assert_eq!(
             (ledger.head().number(), ledger.head().hash, ledger.storage().first_block()),
@@ -180,6 +178,32 @@ impl Newcomer {
         );
         assert_whole(&ledger);
         ledger
+    }
+
+    /// Until it has block `oldest`, or the shutdown begins.
+    async fn backfill(&self, ledger: &Ledger, givers: &[&Multiaddr], oldest: u64, shutdown: &Shutdown) {
+        let settings = settings(self.datadir.root(), givers.iter().copied().cloned().collect());
+        let (network, _events) =
+            pervade_p2p::start(settings, ChainIdentity::new(ledger.spec()), Head::default()).unwrap();
+        let backfill = Backfill::new(ledger.clone(), network.clone(), oldest);
+        tokio::time::timeout(PATIENCE, backfill.run(shutdown.clone())).await.unwrap();
+        network.shutdown().await;
+    }
+
+    /// Begins with the newest state of a chain, from a file.
+    fn import(&self, voted: &Voted) -> Ledger {
+        let (file, genesis) = (snapshot_of(voted, 1), self.dir.path().join("genesis.json"));
+        let reader = SnapshotReader::begin(&file[..], "file", &voted.spec.genesis_hash()).unwrap();
+        let destination =
+            Destination { datadir: &self.datadir, chain: Some(&genesis), options: &StorageOptions::default() };
+        import(&voted.spec, destination, reader, &Shutdown::default()).unwrap();
+        self.open()
+    }
+
+    fn open(&self) -> Ledger {
+        let genesis = self.dir.path().join("genesis.json");
+        let (spec, storage) = self.datadir.open_chain(Some(&genesis), StorageOptions::default()).unwrap();
+        Ledger::open(spec, storage).unwrap()
     }
 }
 
@@ -320,4 +344,85 @@ async fn peers_of_another_chain_offer_nothing() {
     assert!(!join.is_behind(1, Some(Duration::from_millis(500))).await.unwrap());
     join.end().await;
     assert!(giver.pieces().is_empty() && newcomer.begun() == Begun::Nothing);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backfill_resumes_and_brings_blocks_receipts_certificates_and_indices() {
+    let mut voted = voted();
+    // A block that is larger than one answer, and the snapshot's.
+    for (number, transactions) in [(22, (1..=10).map(with_calldata).collect()), (23, Vec::new())] {
+        let block = propose(&mut voted.cluster, transactions);
+        assert_eq!(block.bytes.len() > 1 << 20, number == 22);
+        let proof = certificate(&voted.spec, number, block.hash, CHANGES);
+        voted.cluster.decide(block.hash, &block.bytes, proof, &nobody).unwrap();
+    }
+    let (newcomer, giver) = (Newcomer::new(), Giver::start(&voted, None, honestly()).await);
+    newcomer.backfill(&newcomer.import(&voted), &[&giver.address], 9, &Shutdown::default()).await;
+    let ledger = newcomer.open();
+    let (own, theirs) = (ledger.storage(), voted.storage());
+    assert!(matches!(own.block(8), Err(StorageError::BlockNotKept { first: 9, .. })));
+    let (block, receipts) = (theirs.block(7).unwrap().unwrap(), theirs.receipts(7).unwrap().unwrap());
+    let after_gap = ExecutedBlock {
+        block,
+        receipts,
+        state: Arc::default(),
+        total_difficulty: Default::default(),
+        next_validators: None,
+    };
+    assert!(matches!(own.backfill(&[(after_gap, Default::default())]), Err(StorageError::Inconsistent { .. })));
+
+    let giver = Giver::start(&voted, None, honestly()).await;
+    newcomer.backfill(&ledger, &[&giver.address], 0, &Shutdown::default()).await;
+    for number in 0..=23 {
+        let block = own.block(number).unwrap().unwrap();
+        assert_eq!(block, theirs.block(number).unwrap().unwrap());
+        assert_eq!(own.receipts(number).unwrap(), theirs.receipts(number).unwrap());
+        assert_eq!(own.certificate(number).unwrap(), theirs.certificate(number).unwrap());
+        for transaction in &block.block.body.transactions {
+            assert_eq!(own.transaction_location(transaction.tx_hash()).unwrap().unwrap().block_number, number);
+        }
+    }
+    let [found, expected] =
+        [own, theirs].map(|storage| storage.blocks_with_logs(&LogFilter::default(), 0, 23, 99).unwrap());
+    assert!(found == expected && found.contains(&2), "{found:?}");
+    assert_eq!(ledger.reindex_validators().unwrap(), usize::from(CHANGES));
+    assert_whole(&ledger);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backfill_takes_no_forged_header_transaction_receipt_or_certificate() {
+    let (voted, newcomer) = (voted(), Newcomer::new());
+    let ledger = newcomer.import(&voted);
+    let (storage, first) = (voted.storage(), ledger.storage().first_block());
+    let block = storage.block(2).unwrap().unwrap();
+    let topic = storage.receipts(2).unwrap().unwrap()[0].logs[0].topics()[0];
+    let signature = block.block.body.transactions[0].signature().s().to_be_bytes_trimmed_vec();
+    let flipping = |bytes: Vec<u8>| -> Change {
+        Box::new(move |_, mut answer| {
+            let at = answer.windows(bytes.len()).position(|found| found == bytes).unwrap();
+            answer[at + bytes.len() - 2] ^= 1;
+            Some(answer)
+        })
+    };
+    for bytes in [block.header().state_root.to_vec(), signature, topic.to_vec()] {
+        let (mut liar, shutdown) = (Giver::start(&voted, None, flipping(bytes)).await, Shutdown::default());
+        let givers = [&liar.address.clone()];
+        tokio::join!(newcomer.backfill(&ledger, &givers, 0, &shutdown), async {
+            liar.until_left().await;
+            shutdown.begin();
+        });
+        assert_eq!(ledger.storage().first_block(), first);
+    }
+
+    // The honest peer answers only after the one with a forged certificate has.
+    let good = storage.certificate(2).unwrap().unwrap();
+    let (forge, has_lied) = (flipping(good.to_vec()), Arc::new(AtomicBool::new(false)));
+    let lies = has_lied.clone();
+    let lying = move |request: &[u8], answer| forge(request, answer).inspect(|_| lies.store(true, Ordering::SeqCst));
+    let liar = Giver::start(&voted, None, Box::new(lying)).await;
+    let honest =
+        Giver::start(&voted, None, Box::new(move |_, answer| has_lied.load(Ordering::SeqCst).then_some(answer))).await;
+    newcomer.backfill(&ledger, &[&liar.address, &honest.address], 0, &Shutdown::default()).await;
+    assert_eq!(ledger.storage().block(2).unwrap(), Some(block));
+    assert_eq!(ledger.storage().certificate(2).unwrap(), Some(good));
 }

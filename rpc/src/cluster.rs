@@ -49,6 +49,9 @@ pub struct ClusterStatus {
     pub step: &'static str,
     /// Blocks that this validator did not sign, since it started, of those decided while it was in step.
     pub missed_blocks: u64,
+    /// Why this validator does not sign at present.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<&'static str>,
     /// Difference to the clock of the other proposers, milliseconds, positive if this node's is behind; of the last
     /// proposals.
     #[serde(skip_serializing_if = "Option::is_none")]

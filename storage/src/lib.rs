@@ -39,6 +39,7 @@
 )]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod backfill;
 mod bell;
 mod block;
 mod blocks;

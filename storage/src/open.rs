@@ -83,6 +83,9 @@ pub(crate) fn open_in_memory(
             return Err(StorageError::WrongChain { path: dir.into(), expected, found });
         }
         Some(_) => {}
+        None if database.get(Column::Meta, meta::RESTORE)?.is_some() => {
+            return Err(StorageError::UnfinishedSnapshot { path: dir.into() });
+        }
         None => genesis::write(&database, spec)?,
     }
     let mut store = load(dir, spec, options, database, disk.witness())?;

@@ -1,7 +1,8 @@
 //! What operators do with commands alone: votes, a validator's new key, changes of a running node.
+use alloy_primitives::{Address, U256};
 use pervade_tests::{
     cluster::LocalCluster,
-    harness::{RunningNode, run_command},
+    harness::{DEV_CHAIN_ID, Fees, NodeOptions, RunningNode, dev_account, parse_quantity, run_command, sign_transfer},
 };
 use serde_json::{Value, json};
 use std::{
@@ -200,4 +201,60 @@ async fn a_running_node_takes_other_settings_at_a_hangup_and_by_command() {
     admin(&["remove-peer", peer.rsplit('/').next().unwrap()]);
     admin(&["log-level", "warn,pervade_node=debug"]);
     assert!(refusal(&["admin", "log-level", "loud", "--ipcpath", &socket]).contains("is no level"));
+}
+
+/// Until something holds of the oldest block that a node has.
+async fn until_oldest(node: &RunningNode, holds: impl Fn(u64) -> bool) {
+    let begun = Instant::now();
+    loop {
+        let capabilities = node.rpc.call("eth_capabilities", json!([])).await.unwrap();
+        if holds(parse_quantity(&capabilities["blocks"]["oldestBlock"]).unwrap().to()) {
+            return;
+        }
+        assert!(begun.elapsed() < WAIT, "{capabilities}\n{}", node.log_tail());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_prunes_old_blocks_and_backfills_them_across_kills() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(folder.path(), 1, 10).unwrap();
+    // Quick empty blocks: the latest 256 are never pruned.
+    for file in [cluster.genesis().to_owned(), cluster.folder(0).join("genesis.json")] {
+        let mut genesis: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        genesis["config"]["pervade"]["emptyBlockPeriodMs"] = json!(10);
+        fs::write(file, genesis.to_string()).unwrap();
+    }
+    cluster.start_all().await.unwrap();
+    let validator = cluster.node(0);
+    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, Address::ZERO, U256::ONE, Fees::default());
+    validator.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
+    let receipt = validator.wait_for_receipt(&hash, WAIT).await.unwrap();
+    let number: u64 = parse_quantity(&receipt["blockNumber"]).unwrap().to();
+
+    let with = |arguments: &[&str]| arguments.iter().fold(cluster.follower_options("follower"), NodeOptions::arg);
+    let follower = RunningNode::start(&with(&["--history.blocks=1", "--history.chain=10"])).await.unwrap();
+    follower.wait_for_height(number + 256, 3 * WAIT).await.unwrap();
+    until_oldest(&follower, |oldest| oldest > number + 10).await;
+    assert!(follower.stop().await.unwrap().success());
+    let follower = RunningNode::start(&with(&[])).await.unwrap();
+    let gone = follower.rpc.call("eth_getBlockByNumber", json!([receipt["blockNumber"], true])).await.unwrap_err();
+    assert!(gone.to_string().contains("is not kept"), "{gone}");
+    assert!(follower.rpc.call("eth_getTransactionReceipt", json!([hash])).await.unwrap().is_null());
+    drop(follower);
+
+    let refused = RunningNode::start(&with(&["--backfill=0", "--history.chain=10"])).await.unwrap_err();
+    assert!(refused.to_string().contains("leave one of them out"), "{refused}");
+    for wanted in [number + 5, 1] {
+        let mut follower = RunningNode::start(&with(&[&format!("--backfill={wanted}")])).await.unwrap();
+        until_oldest(&follower, |oldest| oldest == wanted).await;
+        follower.kill().unwrap();
+    }
+    cluster.kill(0).unwrap();
+    let follower = cluster.follower("follower").await.unwrap();
+    assert_eq!(follower.rpc.call("eth_getTransactionReceipt", json!([hash])).await.unwrap(), receipt);
+    assert!(refusal(&["status", "--rpc", follower.rpc.url(), "--wait", "1s"]).contains("it has no peers"));
+    assert!(follower.stop().await.unwrap().success());
+    pervade(&["db", "check", "--datadir", folder.path().join("follower").to_str().unwrap()]);
 }

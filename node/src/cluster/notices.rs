@@ -18,7 +18,7 @@ fn step_name(step: Step) -> &'static str {
 }
 
 /// Why a validator is silent, for people.
-fn silence(reason: SilenceReason) -> &'static str {
+pub(super) fn silence(reason: SilenceReason) -> &'static str {
     match reason {
         SilenceReason::HeightForbidden => "its signing record does not know what it signed up to here",
         SilenceReason::LogDamaged => "the log of agreement, consensus/log, is damaged",

@@ -15,6 +15,9 @@ use tokio::time::{Instant, interval_at};
 
 /// Time between two log lines of the wait for trusted peers.
 const REMINDER: Duration = Duration::from_secs(5);
+/// What the operator can do about that wait.
+const NEXT: &str = "start the missing peers (`systemctl start pervade`) or correct trusted-peers; only if this key has \
+                    signed nothing at the height being decided, start once with --validator.unsigned";
 /// Heights above the best head in which the lost record may have signed: the one that is being decided, and one more, since
 /// heads are told a moment after they are decided.
 const UNDECIDED_HEIGHTS: u64 = 2;
@@ -65,7 +68,9 @@ pub(super) async fn decide(
             () = shutdown.begun() => return Err(interrupted),
             _ = reminder.tick() => {
                 let (answered, asked) = (heads.len(), trusted.len());
-                tracing::warn!(answered, asked, "no signing record: waits until most trusted peers have told their heads");
+                let missing: Vec<_> = trusted.iter().filter(|peer| !heads.contains_key(*peer)).map(PeerId::to_string).collect();
+                let (missing, next) = (missing.join(", "), NEXT);
+                tracing::warn!(answered, asked, missing, next, "no signing record: waits until most trusted peers have told their heads");
                 continue;
             }
             event = events.recv() => event,

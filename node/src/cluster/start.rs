@@ -16,7 +16,7 @@ use crate::{
     metrics,
     shutdown::Shutdown,
     signer::{SignerClient, SignerSettings},
-    snapshot::{PIECE_BYTES, SnapshotStore},
+    snapshot::{Backfill, PIECE_BYTES, SnapshotStore},
 };
 use alloy_signer_local::PrivateKeySigner;
 use parking_lot::Mutex;
@@ -54,6 +54,8 @@ pub struct ClusterSettings {
     pub declared_unsigned: bool,
     /// Folder of the snapshots for new nodes; `None`: none are made.
     pub snapshots: Option<PathBuf>,
+    /// The oldest block to fetch, if blocks from before a snapshot are wanted.
+    pub backfill: Option<u64>,
     /// Where the signed answers of gateways meet.
     pub answers: Arc<Answers>,
 }
@@ -89,7 +91,8 @@ impl Cluster {
             Some(signer) => Some(remote::connect(signer, &settings.folder, chain, &shutdown).await?),
             None => None,
         };
-        let (network, mut events) = pervade_p2p::start(settings.network, identity, head_of(&head, earliest))?;
+        let own_head = head_of(&head, earliest.max(storage.first_block()));
+        let (network, mut events) = pervade_p2p::start(settings.network, identity, own_head)?;
 
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;
         // Whose signing record is here.
@@ -123,6 +126,9 @@ impl Cluster {
             tokio::spawn(joining.run(shutdown.clone()));
         }
 
+        if let Some(oldest) = settings.backfill {
+            tokio::spawn(Backfill::new(ledger.clone(), network.clone(), oldest).run(shutdown.clone()));
+        }
         let snapshots =
             settings.snapshots.map(|folder| SnapshotStore::new(spec.clone(), storage.clone(), folder, PIECE_BYTES));
         let agreement = Agreement { chain, signer, elsewhere, files, recovered, events, early, snapshots };
@@ -250,11 +256,11 @@ fn settings(chain: ChainIdentity, network: &NetworkHandle) -> Settings {
     }
 }
 
-/// The oldest block from which on all have certificates: blocks that were imported have none.
+/// The oldest block from which on all that are kept or backfilled have certificates: blocks that were imported have none.
 fn earliest_certificate(storage: &Storage) -> Result<u64, StorageError> {
     let (head, first) = (storage.head().number(), storage.first_block().max(1));
     if head == 0 || storage.certificate(first)?.is_some() {
-        return Ok(first);
+        return Ok(1);
     }
     // Imported blocks come before decided ones: one boundary between them, found by halves.
     let (mut without, mut with) = (first, head.saturating_add(1));

@@ -196,6 +196,7 @@ impl ClusterView for LocalView {
             round: agreement.round,
             step: agreement.step,
             missed_blocks: agreement.missed_blocks,
+            silent: agreement.silence.reason().map(super::notices::silence),
             clock_skew_ms: agreement.clock_skew_ms,
             signer: agreement.signer_answers.map(|answers| if answers { "connected" } else { "away" }),
             stall: agreement.stall,

@@ -1,11 +1,13 @@
-//! `pervade keys`: makes, imports and shows validator keys.
+//! `pervade keys`: makes, imports and shows validator keys and node keys.
 use crate::{
     NodeError,
     keys::{PublicIdentity, read_keystore, read_new_password, read_password, write_keystore},
+    testnet::{check_host, multiaddress},
 };
 use alloy_primitives::hex;
 use alloy_signer_local::PrivateKeySigner;
 use clap::{Args, Subcommand};
+use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
 use std::path::{Path, PathBuf};
 use tracing::debug;
 
@@ -18,6 +20,22 @@ pub enum KeysCommand {
     Show(KeyArgs),
     /// Writes the keystore of an existing key: 64 hexadecimal digits, or another keystore
     Import(ImportArgs),
+    /// Prints a node's address for the trusted-peers of others; makes its node key if that is missing
+    Node(NodeKeyArgs),
+}
+
+/// A node key, and where its node is reached.
+#[derive(Debug, Args)]
+pub struct NodeKeyArgs {
+    /// File of the node's identity, as its setting `nodekey` names it
+    #[arg(value_name = "NODEKEY")]
+    pub nodekey: PathBuf,
+    /// Name or address under which others reach the node
+    #[arg(long, value_name = "HOST")]
+    pub host: String,
+    /// Port of the network between nodes
+    #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
+    pub port: u16,
 }
 
 /// One keystore and its password.
@@ -61,6 +79,11 @@ pub fn run(command: KeysCommand) -> Result<(), NodeError> {
             let password = read_password(args.password.as_deref())?;
             print(&read_keystore(&args.keystore, &password)?, &args.keystore);
         }
+        KeysCommand::Node(NodeKeyArgs { nodekey, host, port }) => {
+            check_host(&host)?;
+            let peer_id = load_or_create_node_key(&nodekey)?.public().to_peer_id();
+            println!("{}", multiaddress(&host, port, &peer_id.to_string()));
+        }
         KeysCommand::Import(ImportArgs { source, key }) => {
             let password = read_new_password(key.password.as_deref())?;
             let signer = match read_bare_key(&source)? {
@@ -79,6 +102,7 @@ fn print(signer: &PrivateKeySigner, file: &Path) {
     println!("address    {address}");
     println!("public key {public_key}");
     println!("keystore   {}", file.display());
+    println!("validator  {address}:{public_key}");
     debug!(%address, "key written or read");
 }
 

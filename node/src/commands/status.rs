@@ -1,13 +1,16 @@
 //! `pervade status`: what a running node says of itself, of the validators, and of what they vote on.
 use super::governance;
-use crate::{NodeError, remote::Remote};
+use crate::{NodeError, config::Period, remote::Remote};
 use alloy_primitives::U64;
 use clap::Args;
 use serde_json::{Value, json};
 use std::{
     fmt::Write,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
+
+/// Time between two questions of `--wait`.
+const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// Arguments of `pervade status`.
 #[derive(Debug, Args)]
@@ -18,15 +21,21 @@ pub struct StatusArgs {
     /// Prints the answer as JSON
     #[arg(long)]
     pub json: bool,
+    /// First waits, at most so long, until the node answers, is in step with its peers and, if a validator, signs
+    #[arg(long, value_name = "TIME")]
+    pub wait: Option<Period>,
 }
 
 /// Runs `pervade status ...`.
 ///
 /// # Errors
-/// The node does not answer.
+/// The node does not answer, or is not in step in time.
 pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
     let status: Value = super::block_on(async {
+        if let Some(time) = args.wait {
+            wait(&node, time.0).await?;
+        }
         let mut status: Value = node.call("pervade_nodeStatus", json!([])).await?;
         // A chain without governance has none, and a node may not serve `eth`.
         let proposals = governance::pending(&node).await.unwrap_or_default();
@@ -41,6 +50,36 @@ pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
         print!("{}", describe(&status, now));
     }
     Ok(())
+}
+
+async fn wait(node: &Remote, time_max: Duration) -> Result<(), NodeError> {
+    let begun = Instant::now();
+    loop {
+        let status: Result<Value, _> = node.call("pervade_nodeStatus", json!([])).await;
+        let error = match status.map(|status| obstacle(&status)) {
+            Ok(None) => return Ok(()),
+            Ok(Some(why)) => node.wrong(format!("not ready after {time_max:?}: {why}; see `pervade status`")),
+            Err(error) => error,
+        };
+        if begun.elapsed() >= time_max {
+            return Err(error);
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+    }
+}
+
+/// Why the network cannot count on this node yet.
+fn obstacle(status: &Value) -> Option<&'static str> {
+    let cluster = &status["cluster"];
+    let is_only_validator = status["validators"] == 1 && cluster["role"] == "validator";
+    let obstacles = [
+        (status["snapshot"].is_object(), "it is fetching a snapshot"),
+        (cluster["peers"] == json!([]) && !is_only_validator, "it has no peers"),
+        (quantity(&status["lag"]) > 0, "it is behind its peers"),
+        (cluster["stall"].is_object(), "no block is decided"),
+        (cluster["silent"].is_string() || cluster["signer"] == "away", "it does not sign"),
+    ];
+    obstacles.into_iter().find_map(|(holds, why)| holds.then_some(why))
 }
 
 /// A quantity of the answer; 0 where there is none.
@@ -77,6 +116,9 @@ fn describe(status: &Value, now: u64) -> String {
             Some("away") => lines.push(("signer", "away: this validator does not vote until it is back".to_owned())),
             Some(state) => lines.push(("signer", state.to_owned())),
             None => {}
+        }
+        if let Some(reason) = cluster["silent"].as_str() {
+            lines.push(("silent", format!("this validator does not sign: {reason}")));
         }
         let stall = &cluster["stall"];
         if stall.is_object() {
@@ -217,6 +259,18 @@ mod tests {
         };
         assert!(status(256, 7).contains("snapshot   the state after block 256: 3 of 7 pieces, from 2 peers\n"));
         assert!(status(0, 0).contains("waits for a peer"));
+    }
+
+    #[test]
+    fn a_node_is_waited_for_until_it_has_peers_is_in_step_and_signs() {
+        let of =
+            |validators, lag, cluster| obstacle(&json!({ "validators": validators, "lag": lag, "cluster": cluster }));
+        assert_eq!(of(4, "0x0", json!({ "peers": [{}] })), None);
+        assert_eq!(of(1, "0x0", json!({ "peers": [], "role": "validator" })), None);
+        assert_eq!(of(1, "0x0", json!({ "peers": [], "role": "follower" })), Some("it has no peers"));
+        assert_eq!(of(4, "0x1", json!({ "peers": [{}] })), Some("it is behind its peers"));
+        assert_eq!(of(4, "0x0", json!({ "peers": [{}], "stall": {} })), Some("no block is decided"));
+        assert_eq!(of(4, "0x0", json!({ "peers": [{}], "silent": "a new record" })), Some("it does not sign"));
     }
 
     #[test]

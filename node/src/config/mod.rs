@@ -211,6 +211,9 @@ impl NodeConfig {
         if !self.gateway.is_wanted() && self.gateway.key.is_some() {
             return wrong("gateway.key", "needs --gateway or --gateway.allow: what the gateway may reach".into());
         }
+        if self.network.backfill.is_some() && self.history.chain.is_some() {
+            return wrong("backfill", "fetches the blocks that --history.chain removes: leave one of them out".into());
+        }
         if self.dev.accounts > DEV_ACCOUNTS_MAX {
             return wrong("dev.accounts", format!("{} is more than {DEV_ACCOUNTS_MAX}", self.dev.accounts));
         }

@@ -103,7 +103,7 @@ section! {
     switches {
         /// Asks peers for other peers, and tells them of this node's [default: true]
         discovery ["discovery", "PERVADE_DISCOVERY"] = true;
-        /// Makes snapshots of the state when new nodes ask for them; they take as much disk as the state [default: true]
+        /// Makes snapshots of the state when new nodes ask for them; they take as much disk as the state. Also serves their backfill [default: true]
         snapshots ["snapshots", "PERVADE_SNAPSHOTS"] = true;
     }
     values {
@@ -122,6 +122,8 @@ section! {
         max_peers: usize ["max-peers", "PERVADE_MAX_PEERS", "N"] = PEERS_MAX_DEFAULT;
     }
     optional {
+        /// Fetches the blocks, receipts and certificates from before a snapshot from peers, back to this block; 0 for all (without it: none)
+        backfill: u64 ["backfill", "PERVADE_BACKFILL", "BLOCK"];
         /// File of this node's identity, made if missing [default: nodekey in the data directory]
         nodekey: PathBuf ["nodekey", "PERVADE_NODEKEY", "FILE"];
         /// Address under which others reach this node, as extip:IP, where it is behind address translation

@@ -12,6 +12,7 @@ use crate::{
 use alloy_primitives::B256;
 use alloy_rlp::Decodable;
 use pervade_chainspec::ChainSpec;
+use pervade_consensus::{Secp256k1Verifier, Verifier};
 use pervade_storage::{
     KeptContent, Restore, SnapshotHead, StateItem, StatePart, Storage, StorageError, StorageOptions,
 };
@@ -28,19 +29,35 @@ pub struct Destination<'a> {
     pub options: &'a StorageOptions,
 }
 
-impl Destination<'_> {
+/// What an import writes to: a [`Destination`], or the disk of a simulated node.
+pub trait ImportTarget {
+    /// Begins or resumes the state after a block.
+    ///
+    /// # Errors
+    /// As [`Restore::open`].
+    fn restore(&self, block_hash: B256, state_root: B256) -> Result<Restore, NodeError>;
+
+    /// Opens the chain, once its state is whole.
+    ///
+    /// # Errors
+    /// As [`Storage::open`].
+    fn open(&self) -> Result<(Arc<ChainSpec>, Storage), NodeError>;
+
+    /// Checks the signatures of certificates.
+    fn verifier(&self) -> Arc<dyn Verifier>;
+}
+
+impl ImportTarget for Destination<'_> {
+    fn restore(&self, block_hash: B256, state_root: B256) -> Result<Restore, NodeError> {
+        self.datadir.restore(self.options, block_hash, state_root)
+    }
+
     fn open(&self) -> Result<(Arc<ChainSpec>, Storage), NodeError> {
         self.datadir.open_chain(self.chain, self.options.clone())
     }
 
-    /// The directory, if it began with this block.
-    fn open_begun(&self, head: &SnapshotHead) -> Result<(Arc<ChainSpec>, Storage), NodeError> {
-        let (spec, storage) = self.open()?;
-        let block = &head.block.block;
-        if may_have_begun((block.number(), block.hash), storage.first_block(), storage.block_hash(block.number())?) {
-            return Ok((spec, storage));
-        }
-        Err(StorageError::NotEmpty { path: self.datadir.database() }.into())
+    fn verifier(&self) -> Arc<dyn Verifier> {
+        Arc::new(Secp256k1Verifier::default())
     }
 }
 
@@ -60,17 +77,23 @@ fn may_have_begun((number, hash): (u64, B256), first: u64, found: Option<B256>) 
 /// cannot be written.
 pub fn import(
     spec: &ChainSpec,
-    destination: Destination<'_>,
+    destination: impl ImportTarget,
     mut reader: SnapshotReader<impl Read>,
     shutdown: &Shutdown,
 ) -> Result<Option<SnapshotSummary>, NodeError> {
-    let head = read_head(spec, &mut reader)?;
+    let head = walk_to_head(HeadWalk::begin(spec)?.with_verifier(destination.verifier()), &mut reader)?;
     let block = &head.block.block;
     let mut summary = SnapshotSummary::begin(block.number(), block.hash);
     let mut progress = Progress::begin("importing");
-    let (restore, begun) = match destination.datadir.restore(destination.options, block.hash, block.header().state_root)
-    {
-        Err(NodeError::Storage(StorageError::NotEmpty { .. })) => (None, Some(destination.open_begun(&head)?)),
+    let (restore, begun) = match destination.restore(block.hash, block.header().state_root) {
+        Err(not_empty @ NodeError::Storage(StorageError::NotEmpty { .. })) => {
+            let (spec, storage) = destination.open()?;
+            let found = storage.block_hash(block.number())?;
+            if !may_have_begun((block.number(), block.hash), storage.first_block(), found) {
+                return Err(not_empty);
+            }
+            (None, Some((spec, storage)))
+        }
         restore => (Some(restore?), None),
     };
 
@@ -95,7 +118,7 @@ pub fn import(
     // As a node opens it, which also remembers the genesis file.
     let (spec, storage) = begun.map_or_else(|| destination.open(), Ok)?;
     let ledger = Ledger::open(spec, storage)?;
-    let added = add_blocks(&ledger, record, &mut reader, shutdown, |block_number, hash| {
+    let added = add_blocks(&ledger, destination.verifier(), record, &mut reader, shutdown, |block_number, hash| {
         (summary.head, summary.head_hash) = (block_number, hash);
         progress.is_at(&summary);
     });
@@ -108,7 +131,10 @@ pub fn import(
 
 /// The block that the validators decided, followed from the genesis.
 pub(super) fn read_head(spec: &ChainSpec, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {
-    let mut walk = HeadWalk::begin(spec)?;
+    walk_to_head(HeadWalk::begin(spec)?, reader)
+}
+
+fn walk_to_head(mut walk: HeadWalk<'_>, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {
     loop {
         let (kind, content) = reader.read()?;
         match kind {
@@ -150,12 +176,13 @@ pub(super) fn put(restore: &Restore, item: &StateItem) -> Result<bool, StorageEr
 /// Executes the blocks after the state that are not there yet, from `record` on. `false`: the shutdown began.
 fn add_blocks(
     ledger: &Ledger,
+    verifier: Arc<dyn Verifier>,
     mut record: (RecordKind, Vec<u8>),
     reader: &mut SnapshotReader<impl Read>,
     shutdown: &Shutdown,
     mut each: impl FnMut(u64, B256),
 ) -> Result<bool, NodeError> {
-    let mut importer = Importer::new(ledger.clone(), Trust::Validators);
+    let mut importer = Importer::new(ledger.clone(), Trust::Validators).with_verifier(verifier);
     loop {
         match record.0 {
             RecordKind::End => return Ok(true),

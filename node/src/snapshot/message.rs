@@ -1,13 +1,13 @@
 //! What nodes ask each other about snapshots.
 //!
 //! ```text
-//! request   1 byte     0: what is offered;  1: bytes of the head;  2: bytes of the table;  3: a piece
-//!           be8        not with 0: number of the snapshot's block
+//! request   1 byte     0: what is offered;  1: bytes of the head;  2: bytes of the table;  3: a piece;  4: bytes of a segment
+//!           be8        not with 0: number of the snapshot's block, or of the segment's newest
 //!           be8        not with 0: first byte, or number of the piece
 //!
 //! answer    to 0       1 byte, 1: another snapshot is being made; then for each that there is, 4 at most:
 //!                      be8 number of its block, hash of that 32, be4 number of pieces, keccak-256 of the table 32
-//!           to 1, 2    bytes from there on: 1 MiB, or fewer at the end
+//!           to 1, 2, 4 bytes from there on: 1 MiB, or fewer at the end
 //!           to 3       the piece
 //! ```
 //! The head is what the file of a snapshot begins with: it proves the block, and differs from node to node, as certificates do.
@@ -34,6 +34,7 @@ pub(super) enum SnapshotRequest {
     Head { number: u64, from: u64 },
     Table { number: u64, from: u64 },
     Piece { number: u64, index: u64 },
+    Segment { number: u64, from: u64 },
 }
 
 impl SnapshotRequest {
@@ -43,6 +44,7 @@ impl SnapshotRequest {
             Self::Head { number, from } => (1, number, from),
             Self::Table { number, from } => (2, number, from),
             Self::Piece { number, index } => (3, number, index),
+            Self::Segment { number, from } => (4, number, from),
         };
         [&[kind][..], &number.to_be_bytes(), &place.to_be_bytes()].concat()
     }
@@ -59,6 +61,7 @@ impl SnapshotRequest {
             1 => Some(Self::Head { number, from: place }),
             2 => Some(Self::Table { number, from: place }),
             3 => Some(Self::Piece { number, index: place }),
+            4 => Some(Self::Segment { number, from: place }),
             _ => None,
         }
     }
@@ -135,6 +138,7 @@ mod tests {
             (SnapshotRequest::Head { number: 1, from: 2 }, "0100000000000000010000000000000002"),
             (SnapshotRequest::Table { number: 1, from: 2 }, "0200000000000000010000000000000002"),
             (SnapshotRequest::Piece { number: 1, index: 2 }, "0300000000000000010000000000000002"),
+            (SnapshotRequest::Segment { number: 1, from: 2 }, "0400000000000000010000000000000002"),
         ] {
             let bytes = request.encoded();
             assert_eq!(hex::encode(&bytes), golden);

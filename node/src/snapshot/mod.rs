@@ -12,11 +12,13 @@
 //! ```
 //! ```text
 //!  between nodes:   SnapshotStore: the same file without the blocks, cut into pieces ──► peers ──► SnapshotJoin: Sources, Restore
+//!                   SnapshotStore: segments of old blocks ──► peers ──► Backfill: the blocks before N, on demand
 //! ```
 //! - Whoever imports trusts his genesis file, and nobody else: who made the file, and where it has been, is of no matter.
 //! - What an import has checked is kept. If it is interrupted it goes on there; a node takes no half of a state for a chain.
 //! - An export never writes what an import would refuse: it checks each part as well.
 //! - History is not copied but made: states, observations and indices since block N follow from its state and the blocks.
+mod backfill;
 mod export;
 mod file;
 mod import;
@@ -24,12 +26,14 @@ mod join;
 mod message;
 mod pieces;
 mod proof;
+mod segment;
 mod sources;
 mod store;
 
+pub use backfill::Backfill;
 pub use export::export;
 pub use file::{RecordKind, SnapshotFile, SnapshotReader, SnapshotWriter};
-pub use import::{Destination, import};
+pub use import::{Destination, ImportTarget, import};
 pub use join::{JoinStatus, SnapshotJoin};
 pub use store::{PIECE_BYTES, SnapshotStore};
 

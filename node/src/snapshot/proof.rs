@@ -10,7 +10,10 @@ use alloy_consensus::{
 use alloy_primitives::{B256, Bytes};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use pervade_chainspec::{ChainSpec, decode_validator_set};
-use pervade_light::{CommitCertificate, LightError, LightState, LightStep, Secp256k1Verifier, signing::ChainIdentity};
+use pervade_light::{
+    CommitCertificate, LightError, LightState, LightStep, Secp256k1Verifier,
+    signing::{ChainIdentity, Verifier},
+};
 use pervade_storage::{Block, CertifiedChange, ExecutedBlock, Receipt, SnapshotHead, Storage, StorageError};
 use std::sync::Arc;
 
@@ -94,7 +97,7 @@ fn check_chain(spec: &ChainSpec) -> Result<(), NodeError> {
 /// Follows the validators from the genesis file to the block of a snapshot.
 pub(super) struct HeadWalk<'a> {
     spec: &'a ChainSpec,
-    verifier: Secp256k1Verifier,
+    verifier: Arc<dyn Verifier>,
     state: LightState,
     changes: Vec<CertifiedChange>,
 }
@@ -104,7 +107,11 @@ impl<'a> HeadWalk<'a> {
         check_chain(spec)?;
         let members = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
         let state = LightState::begin(0, spec.genesis_hash(), named(spec.genesis_header()), members)?;
-        Ok(Self { spec, verifier: Secp256k1Verifier::default(), state, changes: Vec::new() })
+        Ok(Self { spec, verifier: Arc::new(Secp256k1Verifier::default()), state, changes: Vec::new() })
+    }
+
+    pub(super) fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
+        Self { verifier, ..self }
     }
 
     /// Takes a block after which other validators decide.
@@ -156,7 +163,7 @@ impl<'a> HeadWalk<'a> {
         let step = LightStep { height, block_hash, extra_data: named(header), certificate, next_validators };
         let chain = ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() };
         let before = self.state.validators.hash();
-        self.state.advance(&step, &chain, &self.verifier).map_err(refused)?;
+        self.state.advance(&step, &chain, &*self.verifier).map_err(refused)?;
         Ok(self.state.validators.hash() != before)
     }
 }
@@ -173,15 +180,12 @@ fn misfit(
     ancestors: &[Header],
     genesis_hash: B256,
 ) -> Option<&'static str> {
-    let (header, body) = (&block.header, &block.body);
-    let withdrawals_root = body.withdrawals.as_ref().map(|withdrawals| calculate_withdrawals_root(withdrawals));
-    if calculate_transaction_root(&body.transactions) != header.transactions_root
-        || body.transactions.len() != receipts.len()
-    {
+    let header = &block.header;
+    if block.body.transactions.len() != receipts.len() {
         return Some("transactions");
     }
-    if calculate_ommers_root(&body.ommers) != header.ommers_hash || withdrawals_root != header.withdrawals_root {
-        return Some("ommers or withdrawals");
+    if let Some(wrong) = body_misfit(block) {
+        return Some(wrong);
     }
     if calculate_receipt_root(receipts) != header.receipts_root {
         return Some("receipts");
@@ -196,4 +200,14 @@ fn misfit(
     let is_long_enough = ancestors.len() as u64 == header.number.saturating_sub(1).min(ANCESTORS);
     let is_from_genesis = child.number != 1 || child.parent_hash == genesis_hash;
     (!is_long_enough || !is_from_genesis).then_some("ancestors")
+}
+
+/// The part of a body that its header does not commit to.
+pub(super) fn body_misfit(Block { header, body }: &Block) -> Option<&'static str> {
+    if calculate_transaction_root(&body.transactions) != header.transactions_root {
+        return Some("transactions");
+    }
+    let withdrawals_root = body.withdrawals.as_ref().map(|withdrawals| calculate_withdrawals_root(withdrawals));
+    let fits = calculate_ommers_root(&body.ommers) == header.ommers_hash && withdrawals_root == header.withdrawals_root;
+    (!fits).then_some("ommers or withdrawals")
 }

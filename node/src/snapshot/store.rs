@@ -12,8 +12,9 @@
 //! - Without anybody who asks there is no work and no file.
 use super::{
     export::export_state,
-    message::{SnapshotOffers, SnapshotRequest},
+    message::{SLICE_BYTES, SnapshotOffers, SnapshotRequest},
     pieces::SnapshotPieces,
+    segment,
 };
 use crate::{NodeError, metrics, shutdown::Shutdown};
 use parking_lot::Mutex;
@@ -152,6 +153,7 @@ impl SnapshotStore {
             SnapshotRequest::Head { number, from } => shared.file(number)?.head(from).map(Some),
             SnapshotRequest::Table { number, from } => Ok(Some(shared.file(number)?.table(from))),
             SnapshotRequest::Piece { number, index } => shared.file(number)?.piece(index),
+            SnapshotRequest::Segment { number, from } => return shared.segment(number, from),
         };
         answer.unwrap_or_else(|error| {
             tracing::warn!(%error, "a snapshot cannot be read: it is made again when somebody asks");
@@ -169,6 +171,16 @@ impl Shared {
         let turn = (*next).max(Instant::now());
         *next = turn + time;
         turn
+    }
+
+    /// A slice of old blocks. The whole segment is read for it, and all of that counts against the rate.
+    fn segment(&self, number: u64, from: u64) -> Option<Vec<u8>> {
+        let read = segment::read(&self.storage, number);
+        let segment = read.inspect_err(|error| tracing::debug!(%error, "old blocks cannot be read")).ok()??;
+        let rest = usize::try_from(from).ok().and_then(|from| segment.get(from..)).unwrap_or_default();
+        let slice = &rest[..rest.len().min(SLICE_BYTES)];
+        self.turn(segment.len() - slice.len());
+        Some(slice.to_vec())
     }
 
     fn file(&self, number: u64) -> Option<Arc<SnapshotPieces>> {

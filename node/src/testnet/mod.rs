@@ -19,6 +19,7 @@ mod settings;
 pub(crate) use files::write_new;
 pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorFolder, folder};
 pub use settings::{Listening, TestnetPlan};
+pub(crate) use settings::{check_host, multiaddress};
 
 /// Genesis file of a network's folder, and of each of its nodes.
 pub const GENESIS_FILE: &str = "genesis.json";

@@ -53,10 +53,7 @@ impl TestnetPlan {
     pub(super) fn check(&self) -> Result<(), NodeError> {
         let wrong = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
         for (index, host) in self.hosts.iter().enumerate() {
-            let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-            if !is_name && host.parse::<IpAddr>().is_err() {
-                return wrong("host", format!("`{host}` is neither a name nor an address; its port is --port"));
-            }
+            check_host(host)?;
             if self.hosts.iter().take(index).any(|other| other == host) {
                 return wrong("host", format!("{host} is named twice: a host has one validator"));
             }
@@ -98,13 +95,28 @@ impl TestnetPlan {
 impl Listening {
     /// The multiaddress under which the others reach the node with this identity.
     pub fn multiaddress(&self, peer_id: &str) -> String {
-        let kind = match self.host.parse() {
-            Ok(IpAddr::V4(_)) => "ip4",
-            Ok(IpAddr::V6(_)) => "ip6",
-            Err(_) => "dns",
-        };
-        format!("/{kind}/{}/tcp/{}/p2p/{peer_id}", self.host, self.port)
+        multiaddress(&self.host, self.port, peer_id)
     }
+}
+
+/// Refuses a `--host` that is neither a name nor an address.
+pub(crate) fn check_host(host: &str) -> Result<(), NodeError> {
+    let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    if is_name || host.parse::<IpAddr>().is_ok() {
+        return Ok(());
+    }
+    let reason = format!("`{host}` is neither a name nor an address; its port is --port");
+    Err(NodeError::Setting { setting: "host", reason })
+}
+
+/// A node's entry in the `trusted-peers` of others.
+pub(crate) fn multiaddress(host: &str, port: u16, peer_id: &str) -> String {
+    let kind = match host.parse() {
+        Ok(IpAddr::V4(_)) => "ip4",
+        Ok(IpAddr::V6(_)) => "ip6",
+        Err(_) => "dns",
+    };
+    format!("/{kind}/{host}/tcp/{port}/p2p/{peer_id}")
 }
 
 /// The settings of a node, for people to read and change.

@@ -92,6 +92,11 @@ fn register_thing() -> ProposalTransaction {
     send(&owner(), 0, THINGS_ADDRESS, call.abi_encode())
 }
 
+/// A transaction of 120,000 bytes. The first nonce is 1.
+pub fn with_calldata(nonce: u64) -> ProposalTransaction {
+    send(&owner(), nonce, Address::repeat_byte(9), vec![0; 120_000])
+}
+
 fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
     send(signer, nonce, GOVERNANCE_ADDRESS, input)
 }

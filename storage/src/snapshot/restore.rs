@@ -12,7 +12,7 @@
 //! one that is there in part is mended. The marker `genesis`, without which a directory is none, comes last, with a sync.
 use super::{KeptContent, StatePart, part::place};
 use crate::{
-    ExecutedBlock, StorageError, StorageOptions,
+    ExecutedBlock, MemoryDisk, StorageError, StorageOptions,
     codec::{
         FORMAT_VERSION,
         account::{decode_account, decode_slot},
@@ -129,7 +129,25 @@ impl Restore {
         if begun == Some(block_hash) {
             return Ok(Self { database, codes: Mutex::default() });
         }
-        let database = open::without_remains(dir, options, database)?;
+        Self::begin(open::without_remains(dir, options, database)?, block_hash, state_root)
+    }
+
+    /// [`Self::open`] on a disk in memory, for simulations.
+    ///
+    /// # Errors
+    /// [`StorageError::NotEmpty`], also with a part of another block's state; a write failed.
+    pub fn open_in_memory(disk: &MemoryDisk, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
+        let database = Database::in_memory(disk.clone());
+        if database.get(Column::Meta, meta::FORMAT)?.is_none() {
+            return Self::begin(database, block_hash, state_root);
+        }
+        if database.get(Column::Meta, meta::RESTORE)?.is_none_or(|begun| begun[..] != block_hash[..]) {
+            return Err(StorageError::NotEmpty { path: "memory".into() });
+        }
+        Ok(Self { database, codes: Mutex::default() })
+    }
+
+    fn begin(database: Database, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
         let mut batch = database.batch();
         batch.put(Column::Meta, meta::FORMAT, &FORMAT_VERSION.to_be_bytes())?;
         batch.put(Column::Meta, meta::RESTORE, block_hash.as_slice())?;
