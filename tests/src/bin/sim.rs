@@ -3,6 +3,9 @@ use clap::Parser;
 use pervade_tests::sim::{self, Mutant, Trace};
 use std::{process::ExitCode, time::Duration};
 
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// Simulates clusters, one for each seed, with everything that can go wrong.
 #[derive(Debug, Parser)]
 struct Arguments {

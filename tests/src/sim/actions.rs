@@ -44,7 +44,8 @@ impl Node {
         let Some(process) = &mut self.process else { return };
         match action {
             Action::Persist(persist) => {
-                if let Err(error) = process.files.persist(&persist) {
+                let written = process.files.lock().persist(&persist);
+                if let Err(error) = written {
                     self.disk_failed(world, Path::PowerLostInConsensusFiles, &error);
                 }
             }
@@ -99,7 +100,7 @@ impl Node {
     }
 
     /// A write or a sync failed: the process ends. If nobody took the power, it was its own fault.
-    fn disk_failed(&mut self, world: &mut World, path: Path, error: &dyn std::fmt::Display) {
+    pub(super) fn disk_failed(&mut self, world: &mut World, path: Path, error: &dyn std::fmt::Display) {
         if self.is_doomed {
             world.coverage.hit(path);
             self.crash(world, Crash::PowerLost);

@@ -5,6 +5,7 @@ use super::{
     electorate::total,
     oracle::Oracle,
     plan::{HEIGHTS_MIN, Plan},
+    random::Random,
     world::World,
 };
 
@@ -50,8 +51,12 @@ impl Clients {
         let nodes: Vec<_> = (0..plan.nodes).filter(|place| plan.uses(*place)).collect();
         let voters = Voters { nodes: &nodes, liars: &liars, may_begin };
         let changes = ballot.step(oracle, random, &voters);
-        let signed = ballot.paper(random).map(|(place, signed)| (Sender::Validator(place), signed));
-        (signed, changes.into_iter().filter(|change| change.power > 0).map(|change| change.place).collect())
+        (self.paper(random), changes.into_iter().filter(|change| change.power > 0).map(|change| change.place).collect())
+    }
+
+    /// A proposal or vote that is signed and not handed in yet.
+    pub fn paper(&self, random: &mut Random) -> Option<(Sender, SignedTransaction)> {
+        self.ballot.as_ref()?.paper(random).map(|(place, signed)| (Sender::Validator(place), signed))
     }
 
     /// What stands in the way of a transaction that a node has acknowledged: an earlier one of the same sender that nobody has

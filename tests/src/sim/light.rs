@@ -32,11 +32,11 @@ pub(super) fn walk(world: &World, storage: &Storage) -> Result<usize, String> {
 
 fn step(storage: &Storage, height: u64) -> Result<LightStep, String> {
     let missing = || format!("block {height} or its certificate is not there");
-    let block = storage.block(height).map_err(|error| error.to_string())?.ok_or_else(missing)?;
+    let header = storage.header(height).map_err(|error| error.to_string())?.ok_or_else(missing)?;
     let certificate = storage.certificate(height).map_err(|error| error.to_string())?.ok_or_else(missing)?;
     let certificate = CommitCertificate::decode_exact(&certificate).map_err(|error| error.to_string())?;
-    let extra_data = B256::from_slice(&block.header().extra_data);
-    Ok(LightStep { height, block_hash: block.hash, extra_data, certificate, next_validators: None })
+    let extra_data = B256::from_slice(&header.extra_data);
+    Ok(LightStep { height, block_hash: header.hash_slow(), extra_data, certificate, next_validators: None })
 }
 
 fn advance(world: &World, state: &mut LightState, step: LightStep) -> Result<(), String> {

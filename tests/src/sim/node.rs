@@ -17,19 +17,22 @@ use super::{
     oracle::Invariant,
     plan::Mutant,
     schedule::{MILLISECOND, Micros, SECOND},
+    signer::{Link, RemoteSigner},
     world::{Happening, Packet, World},
 };
 use crate::trace;
 use alloy_eips::eip2718::Encodable2718;
+use parking_lot::Mutex;
 use pervade_consensus::{ConsensusFiles, Event, Machine, MissingRecord, Now, PeerId, Settings, Signer, StartHeight};
 use pervade_evm_ext::TransactionSource;
-use pervade_node::ledger::{ClusterLedger, Importer, Ledger, Trust};
-use pervade_storage::{HistoryMode, MemoryDisk, Storage, StorageOptions};
+use pervade_node::ledger::{ClusterLedger, Ledger};
+use pervade_storage::{HistoryMode, MemoryDisk, Storage, StorageError, StorageOptions};
 use pervade_txpool::{MemoryJournal, PoolConfig, PoolError, TxPool};
 use std::{
     collections::{BTreeMap, VecDeque},
     future::Future,
     pin::pin,
+    sync::Arc,
     task::{Context, Poll, Waker},
 };
 
@@ -48,7 +51,11 @@ pub struct Node {
     pub(super) signer: Box<dyn Signer>,
     pub(super) adversary: Option<Box<dyn Adversary>>,
     files: SharedFiles,
-    disk: MemoryDisk,
+    /// Has its key and signing record, if the node has not.
+    pub(super) remote: Option<Arc<Mutex<RemoteSigner>>>,
+    pub(super) disk: MemoryDisk,
+    /// It lacks old blocks.
+    pub(super) began_with_snapshot: bool,
     journal: MemoryJournal,
     history: HistoryMode,
     /// Counts starts.
@@ -64,7 +71,7 @@ pub struct Node {
 /// What a crash ends.
 pub(super) struct Process {
     pub(super) machine: Machine,
-    pub(super) files: ConsensusFiles,
+    pub(super) files: Arc<Mutex<ConsensusFiles>>,
     pub(super) ledger: ClusterLedger,
     pub(super) pool: TxPool,
     /// Of gossip messages and requests that came in.
@@ -117,7 +124,9 @@ impl Node {
             signer: world.scheme().signer(key),
             adversary: world.plan.adversaries[place].map(|kind| kind.adversary()),
             files: SharedFiles::new(no_sync),
+            remote: world.plan.signers.contains(&place).then(|| Arc::new(Mutex::new(RemoteSigner::new(place, world)))),
             disk,
+            began_with_snapshot: false,
             journal,
             history: HistoryMode::Window { blocks: world.plan.history_blocks },
             run: 0,
@@ -148,10 +157,15 @@ impl Node {
         self.process.as_ref().map_or(0, |process| process.ledger.ledger().head().number())
     }
 
+    /// Its storage, while it is up.
+    pub(super) fn storage(&self) -> Option<&Storage> {
+        self.process.as_ref().map(|process| process.ledger.ledger().storage())
+    }
+
     /// A client that trusts nobody follows the chain from its storage.
     pub fn show_light_client(&self, world: &mut World) {
-        let Some(process) = &self.process else { return };
-        match light::walk(world, process.ledger.ledger().storage()) {
+        let Some(storage) = self.storage() else { return };
+        match light::walk(world, storage) {
             Ok(0) => {}
             Ok(_) => world.coverage.hit(Path::LightClientFollowed),
             Err(reason) => {
@@ -221,10 +235,14 @@ impl Node {
         }
     }
 
+    pub(super) fn open_storage(&self, world: &World) -> Result<Storage, StorageError> {
+        let options = StorageOptions { history: self.history, ..StorageOptions::default() };
+        Storage::open_in_memory(&self.disk, &world.genesis.spec, options)
+    }
+
     fn open(&mut self, world: &mut World) -> Result<Process, String> {
         let spec = &world.genesis.spec;
-        let options = StorageOptions { history: self.history, ..StorageOptions::default() };
-        let storage = Storage::open_in_memory(&self.disk, spec, options).map_err(|error| error.to_string())?;
+        let storage = self.open_storage(world).map_err(|error| error.to_string())?;
         if storage.blocks_to_replay().is_some() {
             world.coverage.hit(Path::StateExecutedAgain);
         }
@@ -236,7 +254,7 @@ impl Node {
             world.coverage.hit(Path::JournalTakenBack);
         }
         let store = Box::new(self.files.clone());
-        let key = Some(&self.key.public_key);
+        let key = self.remote.is_none().then_some(&self.key.public_key);
         let (files, recovered) =
             ConsensusFiles::open(store, &world.chain, key, self.missing_record).map_err(|error| error.to_string())?;
         if !recovered.log.records.is_empty() && recovered.log.height > ledger.head().number() {
@@ -252,9 +270,13 @@ impl Node {
             empty_block_period_ms: pervade.empty_block_period_ms,
             seed: world.random.number(),
         };
-        let signer = world.scheme().signer(self.key);
+        let files = Arc::new(Mutex::new(files));
+        let machine = match self.remote.clone().map(|signer| Link { signer, files: files.clone() }) {
+            Some(link) => Machine::with_signer(settings, Box::new(link), world.verifier(), recovered),
+            None => Machine::new(settings, Some(world.scheme().signer(self.key)), world.verifier(), recovered),
+        };
         Ok(Process {
-            machine: Machine::new(settings, Some(signer), world.verifier(), recovered),
+            machine,
             files,
             ledger: ClusterLedger::new(ledger),
             pool,
@@ -323,7 +345,7 @@ impl Node {
     pub fn wipe(&mut self, world: &mut World) -> u64 {
         self.crash(world, Crash::PowerLost);
         self.files = SharedFiles::new(false);
-        self.disk = world.genesis.disk();
+        (self.disk, self.began_with_snapshot) = (world.genesis.disk(), false);
         self.journal = MemoryJournal::default();
         let silent_through = world.oracle.height() + SILENT_HEIGHTS;
         self.missing_record = MissingRecord::Create { silent_through };
@@ -333,38 +355,14 @@ impl Node {
         silent_through
     }
 
-    /// Fills the empty disk with the chain that another node exports.
-    pub fn import(&self, world: &mut World, exporter: &Self) {
-        let Some(storage) = exporter.process.as_ref().map(|process| process.ledger.ledger().storage()) else { return };
-        match self.import_all(world, storage) {
-            Ok(head) => {
-                world.coverage.hit(Path::ChainImported);
-                trace!(world, "n{} imports the chain of n{} to block {head}", self.place, exporter.place);
-            }
-            Err(reason) => {
-                let seen = format!("node {} imports from node {}: {reason}", self.place, exporter.place);
-                world.oracle.violated(Invariant::HonestNodesWork, seen);
-            }
-        }
+    /// It starts again without its log: only its remote signer knows what it has signed. Answers how far it may be silent.
+    pub(super) fn lose_log(&mut self, world: &mut World) -> u64 {
+        trace!(world, "n{} loses its log", self.place);
+        self.forget(world);
+        world.oracle.height() + SILENT_HEIGHTS
     }
 
-    fn import_all(&self, world: &World, exporter: &Storage) -> Result<u64, String> {
-        let spec = &world.genesis.spec;
-        let options = StorageOptions { history: self.history, ..StorageOptions::default() };
-        let storage = Storage::open_in_memory(&self.disk, spec, options).map_err(|error| error.to_string())?;
-        let ledger = Ledger::open(spec.clone(), storage).map_err(|error| error.to_string())?;
-        let mut importer = Importer::new(ledger.clone(), Trust::Validators).with_verifier(world.verifier());
-        let head = exporter.head().number();
-        for number in 1..=head {
-            let block = exporter.block(number).map_err(|error| error.to_string())?.ok_or("a block is missing")?;
-            let certificate = exporter.certificate(number).map_err(|error| error.to_string())?;
-            importer.take(block, certificate.as_ref()).map_err(|error| error.to_string())?;
-        }
-        ledger.sync().map_err(|error| error.to_string())?;
-        Ok(head)
-    }
-
-    /// An adversary's process starts again and remembers no signature.
+    /// Its process starts again and remembers no signature.
     pub(super) fn forget(&mut self, world: &mut World) {
         self.crash(world, Crash::Killed);
         self.files = SharedFiles::new(false);
@@ -393,6 +391,9 @@ impl Node {
 
     /// Its disks do not fail after all.
     pub fn spare(&mut self) {
+        if let Some(signer) = &self.remote {
+            signer.lock().spare();
+        }
         if self.is_doomed {
             self.is_doomed = false;
             self.disk.fail_from(u64::MAX);
@@ -435,7 +436,11 @@ impl Node {
         while let Some(event) = events.pop_front() {
             let now = self.now(world.schedule.now());
             let Some(process) = &mut self.process else { return };
-            for action in process.machine.step(now, event) {
+            let actions = process.machine.step(now, event);
+            if let Some(signer) = &self.remote {
+                signer.lock().report(world);
+            }
+            for action in actions {
                 self.act(world, action, &mut events);
                 if self.process.is_none() {
                     return;

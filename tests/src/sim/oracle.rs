@@ -18,7 +18,7 @@ use super::{
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_rlp::Decodable;
-use pervade_consensus::{CommitCertificate, SignedProposal, SignedVote, Verifier};
+use pervade_consensus::{CommitCertificate, SignedProposal, SignedVote, Statement, Verifier};
 use pervade_storage::{ExecutedBlock, StateView};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -160,6 +160,19 @@ impl Oracle {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// A remote signer has signed this, whether its node learns of it or not.
+    pub fn signer_signed(&mut self, validator: Address, statement: Statement) {
+        match statement {
+            Statement::Proposal { height, round, polka_round, block_hash } => {
+                self.signed((validator, height, round, 0), (block_hash, polka_round))
+            }
+            Statement::Vote { kind, height, round, block_hash } => {
+                self.signed((validator, height, round, kind as u8), (block_hash, None))
+            }
+            Statement::Parts { .. } => {}
         }
     }
 

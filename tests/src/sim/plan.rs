@@ -14,6 +14,8 @@ const SECP256K1_ONE_IN: u64 = 100;
 const NEWCOMERS: usize = 2;
 /// One seed in so many has seven validators.
 const SEVEN_NODES_ONE_IN: u64 = 4;
+/// Honest nodes of a thousand that have a remote signer, in the seeds that have any.
+const SIGNERS_PER_MILLE: u64 = 600;
 
 /// A broken build, to see that it is caught.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,8 @@ pub struct Plan {
     pub nodes: usize,
     /// What each of them is; `None` is honest.
     pub adversaries: Vec<Option<Kind>>,
+    /// Places of the honest nodes whose key is with a remote signer.
+    pub signers: Vec<usize>,
     /// How they sign.
     pub scheme: Scheme,
     /// Whether links lose, repeat and delay.
@@ -95,11 +99,15 @@ impl Plan {
                 _ => *random.pick(&Kind::ALL),
             });
         }
+        let has_signer =
+            |place: &usize| flags & 128 != 0 && adversaries[*place].is_none() && random.per_mille(SIGNERS_PER_MILLE);
+        let signers = (0..nodes).filter(has_signer).collect();
         let no_sync = mutant == Some(Mutant::NoSync);
         Self {
             validators,
             nodes,
             adversaries,
+            signers,
             scheme: if random.below(SECP256K1_ONE_IN) == 0 { Scheme::Secp256k1 } else { Scheme::KeyedHash },
             storms: flags & 3 != 0,
             partitions: flags & 4 != 0,

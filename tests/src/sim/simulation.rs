@@ -10,6 +10,7 @@ use super::{
     chain::SignedTransaction,
     clients::{Clients, Sender},
     coverage::{Coverage, Path},
+    import,
     network::Weather,
     node::{Crash, Node, Submitted},
     oracle::{Invariant, Violation},
@@ -35,6 +36,11 @@ const HEADS_PERIOD: Micros = SECOND;
 const DOOMED_OPERATIONS_MAX: u64 = 30;
 /// Submissions of a thousand that the node does not survive, where nodes crash.
 const SUBMISSION_CRASH_PER_MILLE: u64 = 10;
+/// Submissions of a thousand that the waiting votes follow at once, and how many of them.
+const BURST_PER_MILLE: u64 = 500;
+const BURST_MAX: usize = 16;
+/// Faults of a thousand that also strike the node's remote signer.
+const SIGNER_FAULT_PER_MILLE: u64 = 400;
 
 /// How a seed went.
 #[derive(Debug, Clone)]
@@ -152,7 +158,8 @@ impl Simulation {
                 return;
             }
             if self.has_ended() {
-                if let Some(node) = self.nodes.iter().find(|node| node.is_honest() && node.is_up()) {
+                let running = self.nodes.iter().filter(|node| node.is_honest() && node.is_up());
+                if let Some(node) = running.max_by_key(|node| node.began_with_snapshot) {
                     node.show_light_client(&mut self.world);
                 }
                 return;
@@ -182,6 +189,7 @@ impl Simulation {
             Happening::Heads => {
                 for node in &mut self.nodes {
                     node.tell(world);
+                    node.look_for_signer(world);
                 }
                 world.schedule.after(HEADS_PERIOD, Happening::Heads);
             }
@@ -219,9 +227,21 @@ impl Simulation {
             && let Some(place) = up.get(world.random.index(up.len())).copied()
         {
             self.hand_in(place, from, &signed);
+            if self.phase != Phase::End && self.world.random.per_mille(BURST_PER_MILLE) {
+                self.hand_in_votes(place);
+            }
         }
         for place in newcomers {
             self.set_up(place);
+        }
+    }
+
+    /// Many votes at once, so that two changes pass in one block.
+    fn hand_in_votes(&mut self, place: usize) {
+        for _ in 0..BURST_MAX {
+            let paper = self.clients.paper(&mut self.world.random).filter(|_| self.nodes[place].is_up());
+            let Some((from, signed)) = paper else { return };
+            self.hand_in(place, from, &signed);
         }
     }
 
@@ -248,6 +268,7 @@ impl Simulation {
         if !self.nodes[place].is_set_up {
             trace!(self.world, "n{place} is set up");
             self.nodes[place].is_set_up = true;
+            import::fill(&mut self.nodes, place, &mut self.world);
             self.start_later(place);
         }
     }
@@ -344,11 +365,12 @@ impl Simulation {
     /// One more thing goes wrong.
     fn fault(&mut self) {
         let Plan { storms, partitions, crashes, clocks, nodes, .. } = self.world.plan;
-        let world = &mut self.world;
-        let place = world.random.index(nodes);
+        let place = self.world.random.index(nodes);
         if !self.nodes[place].is_set_up {
             return;
         }
+        self.signer_fault(place);
+        let world = &mut self.world;
         match world.random.below(8) {
             0 if storms => world.network.weather = Weather::stormy(&mut world.random),
             1 | 2 if partitions && world.network.is_partitioned() => {
@@ -392,18 +414,27 @@ impl Simulation {
         clock.set(offset);
     }
 
-    /// A validator on empty disks is silent for some heights: the others must be able to do without.
-    fn wipe(&mut self, place: usize) {
+    /// A validator without its disks or its log is silent for some heights: the others must be able to do without.
+    fn may_fall_silent(&self, place: usize) -> bool {
         let is_bearable = self.nodes[place].is_honest() && self.clients.can_spare(&self.world, place);
-        if !is_bearable || self.lowest() <= self.wiped_to || self.world.plan.mutant.is_some() {
+        is_bearable && self.lowest() > self.wiped_to && self.world.plan.mutant.is_none()
+    }
+
+    /// A remote signer fails, or its node forgets what it has asked for at this height.
+    fn signer_fault(&mut self, place: usize) {
+        if self.nodes[place].has_signed_remotely() && self.may_fall_silent(place) {
+            self.wiped_to = self.nodes[place].lose_log(&mut self.world);
+        } else if self.world.random.per_mille(SIGNER_FAULT_PER_MILLE) {
+            self.nodes[place].strike_signer(&mut self.world);
+        }
+    }
+
+    fn wipe(&mut self, place: usize) {
+        if !self.may_fall_silent(place) {
             return;
         }
         self.wiped_to = self.nodes[place].wipe(&mut self.world);
-        let nodes = &self.nodes;
-        let others = nodes.iter().filter(|node| node.place != place && node.is_up() && node.is_honest());
-        if let Some(exporter) = others.max_by_key(|node| node.height()).filter(|_| self.world.random.per_mille(500)) {
-            nodes[place].import(&mut self.world, exporter);
-        }
+        import::fill(&mut self.nodes, place, &mut self.world);
         // What this node alone had acknowledged went with it: clients hand in again what is in no block.
         self.clients.hand_in_again(&self.world.oracle);
         self.start_later(place);
