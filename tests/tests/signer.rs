@@ -3,7 +3,7 @@ use alloy_primitives::hex;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use eyre::eyre;
 use pervade_tests::{
-    cluster::{Load, LocalCluster},
+    cluster::{Load, LocalCluster, twins},
     harness::{
         Change, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer, free_ports, take_key,
         write_secret,
@@ -127,6 +127,12 @@ async fn a_validator_that_was_voted_out_is_voted_in_again_with_the_key_of_its_si
     cluster.kill(2).unwrap();
     goes_on(cluster.node(0), 5).await;
     drop(load.finish(Duration::ZERO).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_twins_behind_one_signer_never_get_two_signatures_at_a_step() {
+    let folder = tempfile::tempdir().unwrap();
+    println!("{}", twins(folder.path(), 100, 50).await.unwrap());
 }
 
 /// Where Debian and Fedora have the library.

@@ -8,6 +8,7 @@
 //! cluster snapshot [--accounts 200000] [--blocks 5000]       a new node by a snapshot, and one by executing all blocks
 //! cluster partition [--seconds 20]                           two from two, then one from three; needs root
 //! cluster lossy    [--devices 20]                            devices behind links that lose half of all packets; needs root
+//! cluster twins    [--rounds 1000] [--rate 50]               two nodes with one key behind one signer; needs root
 //! cluster recovery                                           half of the disks lost, brought back by hand
 //! cluster members  [--rate 50]                               a follower and a validator come, another goes, by vote
 //! cluster upgrade  --old FILE [--rate 50]                another version, one validator after the other, and back
@@ -20,7 +21,7 @@ use clap::{Parser, Subcommand};
 use eyre::{bail, ensure};
 use pervade_tests::cluster::{
     AbuseBounds, StepsReport, abuse, flips, hostile, kill_under_load, latency, lossy, lost_content, members, one_dead,
-    partition, recovery, rejoin, snapshot, upgrade,
+    partition, recovery, rejoin, snapshot, twins, upgrade,
 };
 use std::{path::PathBuf, time::Duration};
 
@@ -71,6 +72,15 @@ enum Scenario {
         /// So many at a time
         #[arg(long, default_value_t = 20)]
         devices: usize,
+    },
+    /// Two nodes with one key behind one signer, cut from each other, under load (needs root)
+    Twins {
+        /// Rounds of consensus in which both ask for a signature
+        #[arg(long, default_value_t = 1_000)]
+        rounds: usize,
+        /// Transfers a second
+        #[arg(long, default_value_t = 50)]
+        rate: u32,
     },
     /// Half of the validators lose their disks, and are brought back as the operator's guide says
     Recovery,
@@ -174,6 +184,7 @@ async fn main() -> eyre::Result<()> {
         }
         Scenario::Partition { seconds: time } => println!("{}", partition(folder.path(), seconds(time)).await?),
         Scenario::Lossy { devices } => println!("{}", lossy(folder.path(), devices).await?),
+        Scenario::Twins { rounds, rate } => println!("{}", twins(folder.path(), rounds, rate).await?),
         Scenario::Recovery => {
             let report = recovery(folder.path()).await?;
             println!(

@@ -8,6 +8,7 @@
 //!   members   followers and validators that come and go by vote
 //!   upgrade   another version comes, one validator after the other, and goes again
 //!   partition the same in network namespaces, cut and joined
+//!   twins     two nodes with one key behind one signer
 //!   lossy     devices behind links that lose half of all packets
 //!   content   values that disks lost, fetched again, and not from one that forges
 //!   flips     one bit turned in every kind of file
@@ -31,6 +32,7 @@ mod scenario;
 mod snapshot;
 mod steps;
 mod throughput;
+mod twins;
 mod upgrade;
 
 pub use abuse::{AbuseBounds, AbuseReport, AbuseRow, abuse};
@@ -47,4 +49,5 @@ pub use scenario::{KillReport, PaceReport, RejoinReport, kill_under_load, latenc
 pub use snapshot::{NewNode, SnapshotReport, snapshot};
 pub use steps::StepsReport;
 pub use throughput::{ThroughputOptions, ThroughputReport, throughput};
+pub use twins::{TwinsReport, twins};
 pub use upgrade::upgrade;
