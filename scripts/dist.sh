@@ -28,29 +28,7 @@ tar --create --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --num
   gzip -9 --no-name > "$out/$name.tar.gz"
 
 if command -v dpkg-shlibdeps > /dev/null; then
-  root=$work/root
-  install -D "$files/pervade" "$root/usr/bin/pervade"
-  install -D -m 644 -t "$root/usr/lib/systemd/system" packaging/pervade.service packaging/pervade-signer.service
-  install -D -m 644 "$files/completions/pervade" "$root/usr/share/bash-completion/completions/pervade"
-  install -D -m 644 "$files/completions/_pervade" "$root/usr/share/zsh/vendor-completions/_pervade"
-  install -D -m 644 "$files/completions/pervade.fish" "$root/usr/share/fish/vendor_completions.d/pervade.fish"
-  install -D -m 644 -t "$root/usr/share/man/man1" "$files"/man/*
-  install -D -m 644 -t "$root/usr/share/doc/pervade/monitoring" monitoring/*
-  install -D -m 644 LICENSE "$root/usr/share/doc/pervade/copyright"
-  install -D -m 644 CHANGELOG.md "$root/usr/share/doc/pervade/changelog"
-  gzip -9 --no-name "$root"/usr/share/man/man1/* "$root/usr/share/doc/pervade/changelog"
-  mkdir -p "$root/DEBIAN" "$work/debian"
-  (cd "$root" && find usr -type f | sort | xargs md5sum > DEBIAN/md5sums)
-  # dpkg-shlibdeps wants to stand beside a source package.
-  printf 'Source: pervade\n\nPackage: pervade\nArchitecture: any\n' > "$work/debian/control"
-  size_kib=$(find "$root/usr" -type f -printf '%s\n' | awk '{ kib += int(($1 + 1023) / 1024) } END { print kib }')
-  libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/pervade" | sed -n 's/^shlibs:Depends=//p')
-  # To Debian 1.0.0-rc.1 is newer than 1.0.0, and 1.0.0~rc.1 is older.
-  sed "s/@VERSION@/${version/-/\~}/; s/@ARCHITECTURE@/$(dpkg --print-architecture)/; s/@KIB@/$size_kib/; s/@LIBRARIES@/$libraries/" \
-    packaging/debian/control > "$root/DEBIAN/control"
-  install packaging/debian/{postinst,prerm,postrm} "$root/DEBIAN/"
-  # Ubuntu's would compress it otherwise.
-  dpkg-deb --root-owner-group -Zxz --build "$root" "$out" > /dev/null
+  scripts/deb.sh "$files/pervade" "$version" "$out"
 fi
 
 # It writes beside each Cargo.toml: of a copy.

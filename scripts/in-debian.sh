@@ -4,18 +4,19 @@
 #   in-debian.sh RELEASE COMMAND...        RELEASE: bookworm, trixie
 #
 # The command finds this repository at /src and a Rust toolchain in its PATH, both read-only, and nothing else of this
-# machine but its network. MOUNTS names more folders: `/here:/there ...`, read-only as well.
+# machine but its network. MOUNTS names more folders: `/here:/there ...`, read-only as well. PACKAGES names more
+# packages, with commas between them.
 set -euo pipefail
-[ "$(id -u)" -eq 0 ] || exec sudo --preserve-env=MOUNTS,PATH,HOME,XDG_CACHE_HOME "$0" "$@"
+[ "$(id -u)" -eq 0 ] || exec sudo --preserve-env=MOUNTS,PACKAGES,PATH,HOME,XDG_CACHE_HOME "$0" "$@"
 release=$1
 shift
 source=$(cd "$(dirname "$0")/.." && pwd)
 toolchain=$(cd "$source" && rustc --print sysroot)
-base=${XDG_CACHE_HOME:-$HOME/.cache}/pervade/debian/$release.tar
+base=${XDG_CACHE_HOME:-$HOME/.cache}/pervade/debian/$release${PACKAGES:+,$PACKAGES}.tar
 
 if [ ! -f "$base" ]; then
   mkdir -p "$(dirname "$base")"
-  mmdebstrap --quiet --variant=apt "$release" "${base%.tar}.$$.tar" http://deb.debian.org/debian
+  mmdebstrap --quiet --variant=apt ${PACKAGES:+--include="$PACKAGES"} "$release" "${base%.tar}.$$.tar" http://deb.debian.org/debian
   mv "${base%.tar}.$$.tar" "$base"
 fi
 root=$(mktemp -d)

@@ -90,7 +90,7 @@ try_all() {
   need make make make make make_program
   need libclang libclang-dev clang-devel clang libclang
   need 'certificates of web servers' ca-certificates ca-certificates ca-certificates certificates
-  if [ "$1" = --dist ] && command -v apt-get > /dev/null; then
+  if [[ $1 = --dist || $1 = --tests ]] && command -v apt-get > /dev/null; then
     need "Debian's packaging tools" dpkg-dev dpkg-dev dpkg starts dpkg-shlibdeps --version
   fi
   [ "$1" = --tests ] || return 0
@@ -100,6 +100,9 @@ try_all() {
   need "Python's venv" 'python3 python3-venv' python3 python python3 -c 'import ensurepip, venv'
   # Fresh machines to try things on.
   need mmdebstrap mmdebstrap mmdebstrap mmdebstrap starts mmdebstrap --version
+  # Hosts in network namespaces, and links that lose packets.
+  need ip iproute2 iproute iproute2 starts ip -V
+  need nft nftables nftables nftables starts /usr/sbin/nft --version
   # A browser for the node's page.
   need Chromium chromium chromium chromium starts chromium --version
   # Servers that the gateway's bindings are tested against.

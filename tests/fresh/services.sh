@@ -18,7 +18,6 @@ if [ "${1:-}" = --inside ]; then
     done
     fail "no node says: $1"
   }
-  until systemctl list-units > /dev/null 2>&1; do sleep 0.1; done
 
   # As docs/install.md says.
   cd /root
@@ -67,55 +66,6 @@ cp "$1" /root/package.deb
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -qq
 apt-get install -qq -y --no-install-recommends systemd /root/package.deb > /dev/null 2>&1
-# Control groups, devices and the network are systemd's own, and the kernel's settings cannot be written.
-mkdir -p /sys/fs/cgroup
-mount -t cgroup2 cgroup2 /sys/fs/cgroup
-group=/sys/fs/cgroup/pervade-services
-mkdir "$group"
-init=
-clean() {
-  kill -KILL "$init" 2> /dev/null || true
-  wait "$init" 2> /dev/null || true
-  # Its services end a moment later.
-  for _ in $(seq 100); do
-    find "$group" -depth -type d -exec rmdir {} + 2> /dev/null || true
-    [ -d "$group" ] || break
-    sleep 0.1
-  done
-}
-trap clean EXIT
-# shellcheck disable=SC2016
-bash -euc '
-  echo $$ > "$0/cgroup.procs"
-  exec unshare --mount --pid --fork --kill-child --cgroup --net --uts --ipc --propagation unchanged bash -euc "$1"
-' "$group" '
-  read -r outside _ < /proc/self/stat
-  echo "$outside" > /root/systemd.pid
-  # A root that is a mount, as systemd wants it.
-  root=/mnt
-  mount --bind / $root
-  mount -t proc proc $root/proc
-  mount --bind $root/proc/sys $root/proc/sys
-  mount -o remount,bind,ro $root/proc/sys
-  mount -t tmpfs tmpfs $root/run
-  # A service sees the credentials that systemd mounts for it.
-  mkdir $root/run/credentials
-  mount -t tmpfs -o mode=755 tmpfs $root/run/credentials
-  mount --make-shared $root/run/credentials
-  mount -t cgroup2 cgroup2 $root/sys/fs/cgroup
-  mount -t tmpfs -o mode=755 tmpfs $root/dev
-  for device in null zero full random urandom tty; do
-    touch $root/dev/$device
-    mount --bind /dev/$device $root/dev/$device
-  done
-  mkdir $root/dev/shm $root/dev/pts
-  mount -t devpts -o newinstance,ptmxmode=666 devpts $root/dev/pts
-  ln -s pts/ptmx $root/dev/ptmx
-  exec chroot $root env -i container=other PATH="$PATH" /lib/systemd/systemd --unit=basic.target > /root/systemd.log 2>&1
-' &
-init=$!
-until [ -s /root/systemd.pid ] && [ "$(cat "/proc/$(cat /root/systemd.pid)/comm")" = systemd ]; do
-  kill -0 "$init" || { cat /root/systemd.log; exit 1; }
-  sleep 0.1
-done
-nsenter --target "$(cat /root/systemd.pid)" --all --root --wd=/ /root/services.sh --inside /root/package.deb
+source "$(dirname "$0")/systemd.sh"
+boot machine /
+on machine /root/services.sh --inside /root/package.deb

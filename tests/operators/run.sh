@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Runs the walk-through of docs/operators.md on Debian hosts in namespaces. Needs root.
+#
+#   run.sh PERVADE [OLD]     the hosts begin with the binary OLD (default: PERVADE), and are upgraded to PERVADE
+#   run.sh --prepare         only downloads the hosts' system
+set -euo pipefail
+root=$(cd "$(dirname "$0")/../.." && pwd)
+if ! unshare --mount --pid --net --cgroup --fork sh -ec \
+  'mount -t cgroup2 cgroup2 /mnt; test -w /mnt; ip link add type bridge; ip link add type veth' 2> /dev/null; then
+  echo 'skipped: namespaces cannot be made here'
+  exit
+fi
+# The hosts' C library must not be older than the one that the binary was built with.
+release=trixie
+! grep -qs '^12\.' /etc/debian_version || release=bookworm
+export PACKAGES=systemd,openssh-server,iproute2,ca-certificates,jq
+[ "${1:?the binary, or --prepare}" != --prepare ] || exec "$root/scripts/in-debian.sh" "$release" true
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+package() { # BINARY VERSION
+  strip -o "$work/pervade" "$1"
+  "$root/scripts/deb.sh" "$work/pervade" "$2" "$work" none
+}
+package "${2:-$1}" 1
+package "$1" 2
+# The hosts' disks are in memory: removing six systems from a real one can take longer than the test.
+mkdir "$work/disks"
+MOUNTS=$work:/packages TMPDIR=$work/disks unshare --mount sh -ec 'mount -t tmpfs tmpfs "$TMPDIR"; exec "$@"' sh \
+  "$root/scripts/in-debian.sh" "$release" timeout 15m unshare --net /src/tests/operators/walk-through.sh

@@ -1,0 +1,138 @@
+#!/usr/bin/env bash
+# Started by run.sh. Boots the hosts that docs/operators.md asks for, runs the page's blocks `sh,hosts` unchanged, and
+# checks the network after each numbered step.
+set -euo pipefail
+source /src/tests/fresh/systemd.sh
+declare -A address=([a]=192.0.2.1 [b]=192.0.2.2 [c]=192.0.2.3 [d]=192.0.2.4 [e]=192.0.2.5 [admin]=192.0.2.9)
+steps=5 passed=0 step= head=0
+
+fail() {
+  echo "FAILED  $step: $1"
+  for host in a b c d e; do
+    echo "--- $host"
+    on "$host" sh -c 'pervade status; journalctl --no-pager --output cat --lines 12 --unit pervade' || true
+  done
+  echo "$passed passed, 1 failed"
+  exit 1
+}
+
+# What all hosts have in common: names, ssh keys, the packages, a network.
+prepare() {
+  for host in "${!address[@]}"; do echo "${address[$host]} $host.example.org"; done >> /etc/hosts
+  ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+  cp /root/.ssh/id_ed25519.pub /root/.ssh/authorized_keys
+  echo "*.example.org $(< /etc/ssh/ssh_host_ed25519_key.pub)" > /root/.ssh/known_hosts
+  echo 'KexAlgorithms curve25519-sha256' > /root/.ssh/config
+  cp /packages/pervade_1_*.deb /root/pervade.deb
+  cp /packages/pervade_2_*.deb /root/pervade-new.deb
+  # Nobody else may take the lock of apt.
+  rm -rf /etc/systemd/system/timers.target.wants
+  ip link add switch up type bridge
+}
+
+new_host() {
+  local root=/hosts/$1
+  mkdir -p "$root"/{dev,proc,run,sys/fs/cgroup,home}
+  mkdir -m 1777 "$root/tmp"
+  cp -al /usr /bin /sbin /lib* /root "$root"
+  cp -a /etc /var "$root"
+  boot "$1" "$root"
+  ip link add "v${init[$1]}" up master switch type veth peer name eth0 address "02:00:00:00:00:0${address[$1]##*.}" netns "${init[$1]}"
+  on "$1" sh -ec "ip address add ${address[$1]}/24 dev eth0; ip link set eth0 up; systemctl start systemd-user-sessions ssh"
+}
+
+# status HOST FILTER: fails if the node does not answer, or the filter gives false.
+status() {
+  on "$1" pervade status --json 2> /dev/null | jq --exit-status --raw-output "$2"
+}
+
+await() {
+  local end=$((SECONDS + 90))
+  until status "$1" "$2" > /dev/null; do
+    [ "$SECONDS" -lt "$end" ] || fail "on $1 this does not hold: $2"
+    sleep 0.2
+  done
+}
+
+run_block() {
+  local hosts=${1%%$'\n'*} host
+  [[ $hosts = '# on '* ]] || fail "a block does not say where it runs: $1"
+  for host in ${hosts#'# on '}; do
+    # People are slower than blocks: a voter's node has the votes before.
+    [[ $1 != *'pervade governance'* ]] || await "$host" ".cluster.height > $head"
+    on "$host" bash -euo pipefail -c "$1" > /tmp/output 2>&1 || fail "on $host"$'\n'"$1$(< /tmp/output)"
+    [[ $1 != *'pervade governance'* ]] || head=$(($(status "$host" .number)))
+  done
+}
+
+# These are the validators, and each signs. A certificate may leave out the slowest, but not while `a` is frozen.
+all_sign() {
+  for host; do await "$host" ".validators == $# and .cluster.role == \"validator\" and .proposals == []"; done
+  on a systemctl kill --signal STOP pervade
+  await d ".cluster.height > $(status d .cluster.height) + 1"
+  on a systemctl kill --signal CONT pervade
+  await a ".cluster.height >= $(status d .cluster.height)"
+}
+
+key_of_b() {
+  status b '.cluster.validator as $own | .members[] | select(.account == $own) | .address'
+}
+
+check_step() {
+  case $step in
+    '') return ;;
+    1.*) all_sign a b c d ;;
+    2.*)
+      all_sign a b c d e
+      old_key=$(key_of_b)
+      ;;
+    3.*)
+      all_sign a b c d e
+      [ "$(key_of_b)" != "$old_key" ] || fail 'b has its old key'
+      ;;
+    4.*)
+      all_sign a b c d e
+      on c journalctl --unit pervade --grep 'signs nothing up to this height' > /dev/null || fail 'c has not kept silent'
+      ;;
+    5.*)
+      all_sign a b c d e
+      for host in a b c d e; do
+        [ "$(on "$host" dpkg-query --show pervade)" = $'pervade\t2' ] || fail "$host has the old package"
+        on "$host" sh -c 'test "/proc/$(systemctl show --value --property MainPID pervade)/exe" -ef /usr/bin/pervade' ||
+          fail "$host runs the old program"
+        on "$host" pervade verify --rpc http://127.0.0.1:8545 --from-genesis /etc/pervade/genesis.json > /dev/null ||
+          fail "the chain of $host is not proved"
+      done
+      ;;
+    *) fail 'nothing checks this step' ;;
+  esac
+  echo "ok      $step, after $SECONDS s"
+  passed=$((passed + 1))
+}
+
+prepare
+for host in "${!address[@]}"; do new_host "$host"; done
+echo "the hosts are up after $SECONDS s"
+sed -n '/^## Walk-through/,/^## /p' /src/docs/operators.md > /tmp/page
+while IFS= read -r -u 3 line; do
+  case $line in
+    '### '*)
+      check_step
+      step=${line#'### '}
+      ;;
+    '```sh,hosts')
+      block=
+      while IFS= read -r -u 3 line && [ "$line" != '```' ]; do block+=$line$'\n'; done
+      run_block "$block"
+      ;;
+    '```'*) fail "a block that is not run: $line" ;;
+    '<!-- fault: c loses its disk -->')
+      power_off c
+      rm -rf /hosts/c
+      new_host c
+      ;;
+  esac
+done 3< /tmp/page
+check_step
+[ "$passed" -eq "$steps" ] || fail "the page has $passed steps, not $steps"
+echo "$passed passed, 0 failed"
