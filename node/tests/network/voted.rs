@@ -97,6 +97,11 @@ pub fn burn_gas(nonce: u64) -> ProposalTransaction {
     send(&owner(), nonce, Address::with_last_byte(9), Vec::new())
 }
 
+/// A transaction of 120,000 bytes. The first nonce is 1.
+pub fn with_calldata(nonce: u64) -> ProposalTransaction {
+    send(&owner(), nonce, Address::repeat_byte(9), vec![0; 120_000])
+}
+
 fn govern(signer: &PrivateKeySigner, nonce: u64, input: Vec<u8>) -> ProposalTransaction {
     send(signer, nonce, GOVERNANCE_ADDRESS, input)
 }
