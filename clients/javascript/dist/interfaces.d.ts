@@ -104,6 +104,23 @@ export declare const thingsAbi: readonly [{
     readonly anonymous: false;
     readonly inputs: readonly [{
         readonly indexed: true;
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "places";
+        readonly type: "uint32";
+    }, {
+        readonly indexed: false;
+        readonly name: "prefix";
+        readonly type: "string";
+    }];
+    readonly name: "AdmissionSet";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
         readonly name: "requestId";
         readonly type: "uint256";
     }, {
@@ -112,6 +129,19 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes";
     }];
     readonly name: "CallbackFailed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }];
+    readonly name: "Enrolled";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -176,6 +206,19 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes";
     }];
     readonly name: "KeyRotated";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: false;
+        readonly name: "offline";
+        readonly type: "bool";
+    }];
+    readonly name: "PresenceChanged";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -414,6 +457,21 @@ export declare const thingsAbi: readonly [{
     readonly type: "event";
 }, {
     readonly inputs: readonly [{
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }];
+    readonly name: "admissionOf";
+    readonly outputs: readonly [{
+        readonly name: "places";
+        readonly type: "uint32";
+    }, {
+        readonly name: "prefix";
+        readonly type: "string";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "things";
         readonly type: "bytes32[]";
     }, {
@@ -461,6 +519,21 @@ export declare const thingsAbi: readonly [{
     }];
     readonly name: "cancel";
     readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "instances";
+        readonly type: "string[][]";
+    }];
+    readonly name: "enroll";
+    readonly outputs: readonly [{
+        readonly name: "things";
+        readonly type: "bytes32[]";
+    }];
     readonly stateMutability: "nonpayable";
     readonly type: "function";
 }, {
@@ -517,6 +590,37 @@ export declare const thingsAbi: readonly [{
     }, {
         readonly name: "expiry";
         readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "things";
+        readonly type: "bytes32[]";
+    }];
+    readonly name: "instancesOf";
+    readonly outputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "fleet";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "values";
+            readonly type: "string[]";
+        }];
+        readonly name: "";
+        readonly type: "tuple[]";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }];
+    readonly name: "isOffline";
+    readonly outputs: readonly [{
+        readonly name: "";
+        readonly type: "bool";
     }];
     readonly stateMutability: "view";
     readonly type: "function";
@@ -720,6 +824,21 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "id";
+        readonly type: "string";
+    }, {
+        readonly name: "model";
+        readonly type: "bytes";
+    }];
+    readonly name: "registerFleet";
+    readonly outputs: readonly [{
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "requestId";
         readonly type: "uint256";
     }, {
@@ -906,6 +1025,21 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes";
     }];
     readonly name: "rotateKey";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "fleet";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "places";
+        readonly type: "uint32";
+    }, {
+        readonly name: "prefix";
+        readonly type: "string";
+    }];
+    readonly name: "setAdmission";
     readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
     readonly type: "function";
