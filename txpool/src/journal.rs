@@ -38,7 +38,7 @@ pub(crate) use file::RecordBuffer;
 pub(crate) use file::{JournalEntry, JournalFile};
 pub use memory::MemoryJournal;
 pub use writer::Ticket;
-pub(crate) use writer::{JournalWriter, LiveTransactions};
+pub(crate) use writer::{JournalWriter, LiveTransactions, Urgency};
 
 use crate::PoolError;
 use alloy_primitives::{Address, B256};
@@ -56,16 +56,16 @@ pub(crate) enum Journal {
 
 impl Journal {
     /// Queues a transaction. Durable when [`Self::durable`] says so.
-    pub(crate) fn push(&self, sender: &Address, encoded: &[u8]) -> Ticket {
+    pub(crate) fn push(&self, sender: &Address, encoded: &[u8], urgency: Urgency) -> Ticket {
         match self {
-            Self::File(writer) => writer.push(sender, encoded),
+            Self::File(writer) => writer.push(sender, encoded, urgency),
             Self::Memory(journal) => journal.push(sender, encoded),
         }
     }
 
     /// Queues the word that a transaction was dropped. Nobody waits for it.
     pub(crate) fn push_dropped(&self, hash: &B256) {
-        self.push(&DROPPED, hash.as_slice());
+        self.push(&DROPPED, hash.as_slice(), Urgency::Now);
     }
 
     /// Waits until a transaction is on disk.

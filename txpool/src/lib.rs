@@ -28,6 +28,7 @@
 mod best;
 mod blobs;
 mod config;
+mod content;
 mod error;
 mod head;
 mod journal;
@@ -42,7 +43,8 @@ mod transaction;
 
 pub use best::BestTransactions;
 pub use config::{BLOB_TRANSACTION_BYTES_MAX, PoolConfig, QUEUED_LIFETIME_S_MAX, TRANSACTION_BYTES_MAX};
+pub use content::{PoolContent, PoolStatus};
 pub use error::PoolError;
 pub use journal::{MemoryJournal, Ticket};
-pub use pool::{PoolContent, PoolStatus, TxPool};
+pub use pool::TxPool;
 pub use transaction::PooledTransaction;

@@ -1,8 +1,8 @@
 //! [`TxPool`]: the pool's public face. Locks, clock, disk and waiting are here; the rules are elsewhere.
 use crate::{
-    BestTransactions, PoolConfig, PoolError, PooledTransaction, QUEUED_LIFETIME_S_MAX,
+    BestTransactions, PoolConfig, PoolContent, PoolError, PoolStatus, PooledTransaction, QUEUED_LIFETIME_S_MAX,
     head::{Chain, StoredChain},
-    journal::{Journal, JournalEntry, JournalFile, JournalWriter, LiveTransactions, MemoryJournal, Ticket},
+    journal::{Journal, JournalEntry, JournalFile, JournalWriter, LiveTransactions, MemoryJournal, Ticket, Urgency},
     recovery::{SenderCache, recover},
     rules::NextBlockRules,
     state::{Insertion, Origin, PoolState},
@@ -15,7 +15,6 @@ use pervade_chainspec::{ChainSpec, params::SYSTEM_ACCOUNT};
 use pervade_evm_ext::governance::missing_permission;
 use pervade_storage::{Account, ExecutedBlock, Storage, Transaction};
 use std::{
-    collections::BTreeMap,
     path::Path,
     sync::{Arc, OnceLock, Weak},
     time::{Duration, Instant},
@@ -29,36 +28,6 @@ const JOURNAL_FILE: &str = "transactions.journal";
 const PENDING_EVENTS_MAX: usize = 4_096;
 /// Expired transactions are looked for no more often than this.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
-
-/// Counts.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct PoolStatus {
-    /// Executable now.
-    pub pending: usize,
-    /// Behind a nonce gap, or not payable yet.
-    pub queued: usize,
-}
-
-/// All transactions by sender and nonce, for `txpool_content`.
-#[derive(Debug, Clone, Default)]
-pub struct PoolContent {
-    /// Executable.
-    pub pending: BTreeMap<Address, BTreeMap<u64, Arc<PooledTransaction>>>,
-    /// Not yet.
-    pub queued: BTreeMap<Address, BTreeMap<u64, Arc<PooledTransaction>>>,
-}
-
-impl PoolContent {
-    /// Of transactions, each with whether it is executable.
-    fn new(transactions: Vec<(Arc<PooledTransaction>, bool)>) -> Self {
-        let mut content = Self::default();
-        for (transaction, is_executable) in transactions {
-            let side = if is_executable { &mut content.pending } else { &mut content.queued };
-            side.entry(transaction.sender).or_default().insert(transaction.nonce, transaction);
-        }
-        content
-    }
-}
 
 /// The pool. Clones share it.
 #[derive(Clone)]
@@ -179,6 +148,19 @@ impl TxPool {
     /// # Errors
     /// Like [`Self::submit`].
     pub fn admit(&self, encoded: &[u8]) -> Result<(B256, Ticket), PoolError> {
+        self.admit_with(encoded, Urgency::Now)
+    }
+
+    /// [`Self::admit`] for gossip. The node that acknowledged the transaction has it on disk, and nobody waits for it here, so
+    /// the journal gathers longer before it syncs.
+    ///
+    /// # Errors
+    /// Like [`Self::submit`].
+    pub fn admit_gossip(&self, encoded: &[u8]) -> Result<B256, PoolError> {
+        self.admit_with(encoded, Urgency::Soon).map(|(hash, _)| hash)
+    }
+
+    fn admit_with(&self, encoded: &[u8], urgency: Urgency) -> Result<(B256, Ticket), PoolError> {
         let inner = &*self.inner;
         inner.journal()?.failed()?;
         let Received { transaction, hash, blobs } = receive(encoded, inner.takes_blobs)?;
@@ -214,7 +196,7 @@ impl TxPool {
         let encoded = without_blobs.as_deref().unwrap_or(encoded);
         let transaction = PooledTransaction::new(transaction, hash, sender, encoded.len(), Instant::now());
         let transaction = if rules.free_gas { transaction.with_free_gas() } else { transaction };
-        let (promoted, ticket) = inner.insert(&transaction, encoded)?;
+        let (promoted, ticket) = inner.insert(&transaction, encoded, urgency)?;
         inner.announce(promoted);
         Ok((hash, ticket))
     }
@@ -353,6 +335,7 @@ impl PoolInner {
         &self,
         transaction: &PooledTransaction,
         encoded: &[u8],
+        urgency: Urgency,
     ) -> Result<(Vec<Arc<PooledTransaction>>, Ticket), PoolError> {
         let journal = self.journal()?;
         let now = transaction.arrived;
@@ -361,7 +344,7 @@ impl PoolInner {
             let mut state = self.state.lock();
             if let Insertion::Added(promoted) = state.insert(transaction, read, Origin::Client, now)? {
                 // Under the lock, so that the journal tells what came and went in the order in which it did.
-                let ticket = journal.push(&transaction.sender, encoded);
+                let ticket = journal.push(&transaction.sender, encoded, urgency);
                 self.journal_dropped(&mut state);
                 return Ok((promoted, ticket));
             }

@@ -183,7 +183,7 @@ fn admit(message: &GossipMessage, pool: &TxPool) -> Verdict {
     let Some(transactions) = batch::decode(&message.data) else { return Verdict::Reject };
     let mut verdict = Verdict::Ignore;
     for encoded in transactions {
-        match pool.admit(encoded) {
+        match pool.admit_gossip(encoded) {
             Ok(_) => {
                 metrics::transactions_heard(1);
                 verdict = Verdict::Accept;

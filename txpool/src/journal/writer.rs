@@ -19,6 +19,17 @@ const BUSY_TRANSACTIONS: u32 = 8;
 const GATHER_STEP: Duration = Duration::from_micros(400);
 /// But no longer than this: about what a sync takes.
 const GATHER_MAX: Duration = Duration::from_millis(3);
+/// A record of nothing but gossip gathers for so long.
+const GOSSIP_GATHER_MAX: Duration = Duration::from_millis(50);
+
+/// When an entry is to be synced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// With the next urgent one, or after [`GOSSIP_GATHER_MAX`].
+    Soon,
+    /// Somebody may wait for it.
+    Now,
+}
 
 /// What a rewrite of the journal asks the pool.
 pub(crate) trait LiveTransactions: Send + Sync {
@@ -49,6 +60,8 @@ struct Queue {
     buffer: RecordBuffer,
     /// Number of the record that `buffer` becomes.
     ticket: u64,
+    /// Of the most urgent entry in `buffer`.
+    urgency: Option<Urgency>,
     closed: bool,
 }
 
@@ -72,7 +85,7 @@ impl JournalWriter {
     /// [`PoolError::Journal`] if there is no thread to be had.
     pub(crate) fn start(file: JournalFile, live: Weak<dyn LiveTransactions>) -> Result<Self, PoolError> {
         let path = file.path().to_owned();
-        let queue = Queue { buffer: RecordBuffer::default(), ticket: 1, closed: false };
+        let queue = Queue { buffer: RecordBuffer::default(), ticket: 1, urgency: None, closed: false };
         let shared = Arc::new(Shared { queue: Mutex::new(queue), wake: Condvar::new() });
         let (sender, progress) = watch::channel(Progress::default());
         let worker = Worker { file, shared: shared.clone(), live, progress: sender, last_transactions: 0 };
@@ -84,13 +97,14 @@ impl JournalWriter {
     }
 
     /// Queues a transaction for the next record. Durable when [`Self::durable`] says so.
-    pub(crate) fn push(&self, sender: &Address, encoded: &[u8]) -> Ticket {
+    pub(crate) fn push(&self, sender: &Address, encoded: &[u8], urgency: Urgency) -> Ticket {
         let mut queue = self.shared.queue.lock();
-        let was_empty = queue.buffer.is_empty();
+        let wakes = Some(urgency) > queue.urgency;
+        queue.urgency = queue.urgency.max(Some(urgency));
         queue.buffer.push(sender, encoded.len(), |out| out.extend_from_slice(encoded));
         let ticket = Ticket(queue.ticket);
         drop(queue);
-        if was_empty {
+        if wakes {
             self.shared.wake.notify_one();
         }
         ticket
@@ -176,7 +190,9 @@ impl Worker {
             }
             self.shared.wake.wait(&mut queue);
         }
-        if self.last_transactions >= BUSY_TRANSACTIONS {
+        let can_wait = |queue: &mut Queue| queue.urgency == Some(Urgency::Soon) && !queue.closed;
+        self.shared.wake.wait_while_for(&mut queue, can_wait, GOSSIP_GATHER_MAX);
+        if queue.urgency == Some(Urgency::Now) && self.last_transactions >= BUSY_TRANSACTIONS {
             let start = Instant::now();
             let mut gathered = 0;
             while queue.buffer.count() > gathered && !queue.closed && start.elapsed() < GATHER_MAX {
@@ -185,6 +201,7 @@ impl Worker {
             }
         }
         self.last_transactions = queue.buffer.count();
+        queue.urgency = None;
         mem::swap(&mut queue.buffer, buffer);
         let ticket = queue.ticket;
         queue.ticket = ticket.saturating_add(1);

@@ -192,3 +192,23 @@ async fn a_journal_that_cannot_be_written_stops_the_pool() {
     assert_eq!(message(pool.submit(encoded(2, transfer(0, 5, 5))).await), text);
     assert_eq!(pool.failure().await.to_string(), text);
 }
+
+#[tokio::test]
+async fn gossip_is_journaled_by_itself_or_with_a_clients_transaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = open(dir.path(), &Accounts::default()).unwrap();
+    let [alone, before, own] = [0, 1, 2].map(|nonce| encoded(1, transfer(nonce, 5, 5)));
+    let is_written = |encoded: &[u8]| {
+        let file = std::fs::read(dir.path().join("transactions.journal")).unwrap();
+        file.windows(encoded.len()).take(4_096).any(|bytes| bytes == encoded)
+    };
+    pool.admit_gossip(&alone).unwrap();
+    let begun = Instant::now();
+    while !is_written(&alone) {
+        assert!(begun.elapsed() < Duration::from_secs(30), "it is never written");
+        std::thread::yield_now();
+    }
+    pool.admit_gossip(&before).unwrap();
+    pool.submit(own.clone()).await.unwrap();
+    assert!(is_written(&before) && is_written(&own));
+}

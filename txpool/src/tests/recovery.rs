@@ -33,8 +33,8 @@ fn recoveries(work: impl FnOnce()) -> u64 {
     recorder.0.load(Ordering::Relaxed)
 }
 
-#[test]
-fn a_sender_is_recovered_once_whether_gossip_or_block_comes_first() {
+#[tokio::test]
+async fn a_sender_is_recovered_once_whether_gossip_or_block_comes_first() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let signed = |index| sign(index, transfer(0, 5, 5));
@@ -49,6 +49,7 @@ fn a_sender_is_recovered_once_whether_gossip_or_block_comes_first() {
     });
     assert_eq!(together, 200);
 
+    pool.submit(encoded(2, transfer(0, 5, 5))).await.unwrap();
     drop(pool);
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     assert_eq!(recoveries(|| assert_eq!(pool.recover_sender(&signed(0)), Some(address(0)))), 0, "the journal has it");
