@@ -9,11 +9,11 @@ pub const INPUT_BYTES_MAX: usize = 8 * 1024;
 pub const ANSWER_BYTES_MAX: usize = 256 * 1024;
 /// A message that a thing sends by itself. The chain takes payloads to 24 KiB; an envelope with a signature, in base64, fits.
 pub const UPLINK_BYTES_MAX: usize = 64 * 1024;
-/// Messages of one subscription's connection that are delivered and not settled: 32 of the chain's batches. A message is
+/// Messages of one subscription's connection that are delivered and not settled: 64 of the chain's batches. A message is
 /// settled when a block has it; as many as come meanwhile must be out, or the broker waits: at half a second a block, and
-/// as much to hear of it, 8,000 a second.
-pub const UNSETTLED_MAX: usize = 8_192;
-/// Bytes of those messages: 2 KiB for each, as a payload in an envelope mostly has at most; 256 of the largest.
+/// as much to hear of it, 16,000 a second.
+pub const UNSETTLED_MAX: usize = 16_384;
+/// Bytes of those messages: 1 KiB for each, as a payload in an envelope mostly has at most; 256 of the largest.
 pub const UNSETTLED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Blocks that prove content from outside: what one report on the chain carries.
 pub const CONTENT_BYTES_MAX: usize = 32 * 1024;

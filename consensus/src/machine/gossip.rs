@@ -66,7 +66,7 @@ impl Machine {
         // While a height is open, the one after it is early; between two heights, the next one is.
         let early = if is_open { current.saturating_add(1) } else { current };
         if message.height() > early {
-            self.sync.poll_soon();
+            self.sync.poll_soon(current);
         }
         let is_kept = message.height() == early && self.early.push(EarlyMessage { id, peer, topic, bytes });
         if !is_kept {

@@ -73,9 +73,9 @@ impl SyncClient {
         self.requests.retain(|_, pending| pending.peer != *peer);
     }
 
-    /// Somebody is ahead: ask for a head at the next opportunity, unless fetched blocks are waiting anyway.
-    pub(crate) fn poll_soon(&mut self) {
-        if self.ready.is_empty() {
+    /// Somebody is ahead: ask for a head at the next opportunity, unless the block of the current height is here anyway.
+    pub(crate) fn poll_soon(&mut self, height: u64) {
+        if !self.ready.contains_key(&height) {
             self.next_poll_ms = 0;
         }
     }
@@ -287,13 +287,14 @@ impl SyncClient {
         Some((from, count))
     }
 
-    /// An idle peer that claims to have `from`: one of those with the fewest failures.
+    /// An idle peer that claims to have `from`: one of those with the fewest failures. If all of those pause, they are waited for.
     fn choose(&self, from: u64, random: &mut SplitMix64) -> Option<PeerId> {
-        let able = || {
-            self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.paused_until_ms.is_none() && peer.head >= from)
-        };
+        let able = || self.peers.iter().filter(|(_, peer)| !peer.is_busy && peer.head >= from);
         let fewest = able().map(|(_, peer)| peer.failures).min()?;
-        let best: Vec<_> = able().filter(|(_, peer)| peer.failures == fewest).map(|(id, _)| id).collect();
+        let best: Vec<_> = able()
+            .filter(|(_, peer)| peer.failures == fewest && peer.paused_until_ms.is_none())
+            .map(|(id, _)| id)
+            .collect();
         let chosen = usize::try_from(random.below(best.len() as u64)).unwrap_or(0);
         best.get(chosen).map(|id| (*id).clone())
     }

@@ -190,8 +190,22 @@ fn one_peer_is_asked_no_more_often_than_it_allows() {
     client.on_head(peer(0), 1_000);
     let (id, peer, from, count) = asked(&client.drive(0, 1, &mut random)).remove(0);
     client.on_response(id, peer, &SyncResponse::Blocks(blocks(from, count)).encoded(), 1);
-    client.poll_soon();
+    client.poll_soon(1);
     assert!(client.drive(21, 1, &mut random).is_empty());
     assert_eq!(client.next_ms(1), 22);
     assert_eq!(asked(&client.drive(22, 1, &mut random)).len(), 1);
+}
+
+#[test]
+fn a_good_peer_that_pauses_is_waited_for_rather_than_one_that_failed() {
+    let mut random = SplitMix64::new(1);
+    let mut client = SyncClient::default();
+    client.drive(0, 1, &mut random);
+    client.on_head(peer(0), 1_000);
+    let (id, good, from, count) = asked(&client.drive(0, 1, &mut random)).remove(0);
+    client.on_response(id, good.clone(), &SyncResponse::Blocks(blocks(from, count)).encoded(), 1);
+    client.on_head(peer(1), 1_000);
+    client.on_false(&peer(1), 1_000);
+    assert!(client.drive(21, 1, &mut random).is_empty());
+    assert_eq!(asked(&client.drive(22, 1, &mut random))[0].1, good);
 }

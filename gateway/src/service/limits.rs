@@ -53,7 +53,7 @@ pub const SEND_AGAIN: Duration = Duration::from_secs(5);
 /// A transaction in no block is replaced by a dearer one after this.
 pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
 /// Messages of things that are held until a block has them.
-pub const MAILBOX_MAX: usize = 16_384;
+pub const MAILBOX_MAX: usize = 32_768;
 /// Other messages that are held under the number of one: all but one are forgeries. What does not fit is delivered again.
 pub const RIVALS_MAX: usize = 8;
 /// Things whose keys are remembered: some 250 bytes each.
@@ -75,6 +75,9 @@ pub const CLOCKS_APART_MAX: Duration = Duration::from_secs(2);
 pub const ARRIVED_MAX: usize = 1_024;
 /// Encoded messages of one transaction, bytes: with its head it stays below the 128 KiB that pools take.
 pub const BATCH_BYTES_MAX: usize = 96 * 1024;
+/// While transactions wait for a block, messages wait so long for others to fill their batch: a small one costs the node several times as
+/// much for each.
+pub const LINGER: Duration = Duration::from_millis(75);
 /// So long messages are published before requests have their turn: after an absence each message is looked for on the chain.
 pub const PUBLISH_TIME: Duration = Duration::from_secs(1);
 /// A message from the future is sent again after this, and then after twice as long each time: every try costs gas.

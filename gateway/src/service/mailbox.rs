@@ -302,6 +302,12 @@ impl Mailbox {
         }
     }
 
+    /// Whether so many messages are due, or one has been for so long.
+    pub(crate) fn has_batch(&self, now: Instant, messages: usize, linger: Duration) -> bool {
+        let mut due = self.held.values().filter(|held| !held.sent && held.due <= now).zip(1..);
+        due.any(|(held, count)| count >= messages || later(held.due, linger) <= now)
+    }
+
     /// The next batch, of at most so many messages: those that have waited longest, whichever things they are of.
     pub(crate) fn batch(&self, now: Instant, messages_max: usize) -> Batch {
         let mut bytes = 0usize;

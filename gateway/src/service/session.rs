@@ -15,7 +15,7 @@ use super::{
     job::{Action, Moment},
     keys::Keys,
     last_heard::{Heard, LastHeard},
-    limits::{ARRIVED_MAX, BUSY_POLL, IDLE, LIST_AGAIN, LOOK_PERIOD, NODE_RETRY},
+    limits::{ARRIVED_MAX, BUSY_POLL, IDLE, LINGER, LIST_AGAIN, LOOK_PERIOD, NODE_RETRY},
     mailbox::{Key, Mailbox},
     node::NodeRpc,
     refusals::Refusals,
@@ -217,7 +217,7 @@ impl Session {
         }
         self.listen(work).await?;
         self.act(work).await?;
-        self.publish(work).await?;
+        self.publish(work, if self.transactions.waiting() > 0 { LINGER } else { Duration::ZERO }).await?;
         self.show(work);
         Ok(())
     }

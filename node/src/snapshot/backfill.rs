@@ -26,8 +26,12 @@ use tokio::time::sleep;
 
 /// Pause before each request: peers allow 50 a second.
 const REQUEST_PAUSE: Duration = Duration::from_millis(25);
-/// A peer that failed is not asked for so long.
+/// A peer that failed is not asked for so long, and twice as long after each further failure.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// How often that time is doubled at most.
+const DOUBLINGS_MAX: u32 = 6;
+/// Time for each slice of a segment after its first, on average.
+const SLICE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Time between two looks for a peer.
 const LOOK_PERIOD: Duration = Duration::from_millis(250);
 /// Time between two warnings that no peer helps.
@@ -45,7 +49,9 @@ pub struct Backfill {
 #[derive(Default, Clone, Copy)]
 struct Source {
     waited: Duration,
-    failed: Option<Instant>,
+    /// In a row.
+    failures: u32,
+    retry_at: Option<Instant>,
 }
 
 /// Why a segment was not added.
@@ -113,9 +119,14 @@ impl Backfill {
         let number = self.ledger.storage().first_block() - 1;
         let mut peers = self.network.peers().await?;
         sources.retain(|known, _| peers.iter().any(|peer| peer.peer == *known));
+        // Coming back as a new peer gains nothing.
+        let waited = sources.values().map(|source| source.waited).max().unwrap_or_default();
+        for peer in &peers {
+            sources.entry(peer.peer).or_insert(Source { waited, ..Source::default() });
+        }
         let source = |peer: &PeerId| sources.get(peer).copied().unwrap_or_default();
         peers.retain(|peer| {
-            let is_due = source(&peer.peer).failed.is_none_or(|failed| failed.elapsed() >= RETRY_AFTER);
+            let is_due = source(&peer.peer).retry_at.is_none_or(|time| time <= Instant::now());
             is_due && (peer.head.earliest..=peer.head.number).contains(&number)
         });
         let best = peers.iter().min_by_key(|peer| (!peer.protected, source(&peer.peer).waited));
@@ -127,7 +138,10 @@ impl Backfill {
         let taken = self.take(peer, number).await;
         source.waited += asked.elapsed();
         match taken {
-            Ok(()) => return Ok(true),
+            Ok(()) => {
+                source.failures = 0;
+                return Ok(true);
+            }
             Err(Failure::Own(error)) => return Err(error),
             Err(Failure::Unusable(reason)) => tracing::debug!(%peer, reason, "a peer gives no old blocks"),
             Err(Failure::Forged(reason)) => {
@@ -135,7 +149,8 @@ impl Backfill {
                 self.network.report(peer, Offence::Forgery);
             }
         }
-        source.failed = Some(Instant::now());
+        source.retry_at = Some(Instant::now() + RETRY_AFTER * (1 << source.failures));
+        source.failures = (source.failures + 1).min(DOUBLINGS_MAX);
         Ok(false)
     }
 
@@ -149,7 +164,7 @@ impl Backfill {
     }
 
     async fn fetch(&self, peer: PeerId, number: u64) -> Result<Vec<u8>, Failure> {
-        let mut segment = Vec::new();
+        let (mut segment, mut deadline) = (Vec::new(), None);
         loop {
             sleep(REQUEST_PAUSE).await;
             let request = SnapshotRequest::Segment { number, from: segment.len() as u64 }.encoded();
@@ -161,6 +176,11 @@ impl Backfill {
                 Some(length) if segment.len() < length && slice.len() == SLICE_BYTES => {}
                 // It may have pruned a block between two slices.
                 _ => return Err(Failure::Unusable("a segment does not have the length that it names".into())),
+            }
+            let deadline = deadline.get_or_insert_with(Instant::now);
+            *deadline += SLICE_TIME_MAX;
+            if *deadline < Instant::now() {
+                return Err(Failure::Unusable("it sends too slowly".into()));
             }
         }
     }

@@ -76,6 +76,15 @@ struct Shared {
     shelf: Mutex<Shelf>,
     /// When the next answer may leave.
     next_answer: Mutex<Instant>,
+    /// The segment of old blocks that was read last. The lock lets one be read at a time.
+    segment: Mutex<Option<ReadSegment>>,
+}
+
+struct ReadSegment {
+    number: u64,
+    bytes: Vec<u8>,
+    /// When all that was read so far is within the rate.
+    paid_at: Instant,
 }
 
 #[derive(Default)]
@@ -100,7 +109,16 @@ impl SnapshotStore {
     pub fn new(spec: Arc<ChainSpec>, storage: Storage, folder: PathBuf, piece_bytes: u64) -> Self {
         let (shelf, next_answer) = (Mutex::default(), Mutex::new(Instant::now()));
         let end = Shutdown::default();
-        let store = Self(Arc::new(Shared { spec, storage, folder, piece_bytes, end: end.clone(), shelf, next_answer }));
+        let store = Self(Arc::new(Shared {
+            spec,
+            storage,
+            folder,
+            piece_bytes,
+            end: end.clone(),
+            shelf,
+            next_answer,
+            segment: Mutex::default(),
+        }));
         let shared = Arc::downgrade(&store.0);
         tokio::spawn(async move {
             loop {
@@ -110,6 +128,9 @@ impl SnapshotStore {
                 }
                 let Some(shared) = shared.upgrade() else { return };
                 shared.tidy();
+                if let Some(mut last) = shared.segment.try_lock() {
+                    last.take_if(|last| last.paid_at.elapsed() > TIDY_PERIOD);
+                }
             }
         });
         store
@@ -163,24 +184,34 @@ impl SnapshotStore {
     }
 }
 
+fn time_for(bytes: usize) -> Duration {
+    Duration::from_secs_f64(bytes as f64 / f64::from(SERVED_BYTES_PER_SECOND_MAX))
+}
+
 impl Shared {
     /// When an answer of so many bytes may leave.
     fn turn(&self, bytes: usize) -> Instant {
-        let time = Duration::from_secs_f64(bytes as f64 / f64::from(SERVED_BYTES_PER_SECOND_MAX));
         let mut next = self.next_answer.lock();
         let turn = (*next).max(Instant::now());
-        *next = turn + time;
+        *next = turn + time_for(bytes);
         turn
     }
 
-    /// A slice of old blocks. The whole segment is read for it, and all of that counts against the rate.
+    /// A slice of old blocks. Reading segments has a rate of its own, so that it cannot use up that of snapshots.
     fn segment(&self, number: u64, from: u64) -> Option<Vec<u8>> {
-        let read = segment::read(&self.storage, number);
-        let segment = read.inspect_err(|error| tracing::debug!(%error, "old blocks cannot be read")).ok()??;
-        let rest = usize::try_from(from).ok().and_then(|from| segment.get(from..)).unwrap_or_default();
-        let slice = &rest[..rest.len().min(SLICE_BYTES)];
-        self.turn(segment.len() - slice.len());
-        Some(slice.to_vec())
+        let mut last = self.segment.lock();
+        if last.as_ref().is_none_or(|last| last.number != number) {
+            let now = Instant::now();
+            let paid_at = last.as_ref().map_or(now, |last| last.paid_at.max(now));
+            if paid_at > now + QUEUE_TIME_MAX {
+                return None;
+            }
+            let read = segment::read(&self.storage, number);
+            let bytes = read.inspect_err(|error| tracing::debug!(%error, "old blocks cannot be read")).ok()??;
+            *last = Some(ReadSegment { number, paid_at: paid_at + time_for(bytes.len()), bytes });
+        }
+        let rest = last.as_ref()?.bytes.get(usize::try_from(from).ok()?..)?;
+        Some(rest[..rest.len().min(SLICE_BYTES)].to_vec())
     }
 
     fn file(&self, number: u64) -> Option<Arc<SnapshotPieces>> {

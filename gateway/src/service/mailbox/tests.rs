@@ -265,3 +265,14 @@ fn a_message_does_not_wait_for_the_time_of_a_forgery() {
     world.put(message(1, 30), false);
     assert_eq!((first(&world), world.send()), (Some(30), vec![1]));
 }
+
+#[test]
+fn a_batch_is_ready_when_it_is_full_or_has_lingered() {
+    let (mut world, linger) = (World::new(), Duration::from_millis(10));
+    assert!(!world.mailbox.has_batch(world.now, 1, Duration::ZERO));
+    world.put(message(1, 10), false);
+    assert!(!world.mailbox.has_batch(world.now + linger - Duration::from_nanos(1), 2, linger));
+    assert!(world.mailbox.has_batch(world.now + linger, 2, linger));
+    world.put(message(2, 10), false);
+    assert!(world.mailbox.has_batch(world.now, 2, linger));
+}

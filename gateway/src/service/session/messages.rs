@@ -23,7 +23,7 @@ use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, PAYLOAD_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::{IThings, OFFLINE_MAPPING};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Why a message is not even brought to the chain.
 const FAR_AHEAD: &str = "it was observed more than ten minutes in the future: the thing's clock is wrong";
@@ -110,9 +110,13 @@ impl Session {
     }
 
     /// Sends the messages that are due, in as many transactions as it takes; after a while the rest waits for the next look.
-    pub(super) async fn publish(&mut self, work: &mut Work) -> Result<(), GatewayError> {
+    pub(super) async fn publish(&mut self, work: &mut Work, linger: Duration) -> Result<(), GatewayError> {
         let begun = Instant::now();
-        while begun.elapsed() < PUBLISH_TIME && self.transactions.has_room() && self.publish_batch(work).await? {}
+        while begun.elapsed() < PUBLISH_TIME
+            && self.transactions.has_room()
+            && work.mailbox.has_batch(Instant::now(), self.message_gas.messages_max(), linger)
+            && self.publish_batch(work).await?
+        {}
         Ok(())
     }
 
@@ -341,7 +345,7 @@ fn too_dear() -> GatewayError {
 }
 
 /// Batches whose gas follows from an earlier one's, until one is estimated again: what messages cost changes.
-const ESTIMATE_PERIOD: u32 = 32;
+const ESTIMATE_PERIOD: u32 = 128;
 /// Smaller batches are always estimated. Single messages may cost many times what others do, by the triggers that they wake, and
 /// with so few there is no hurry.
 const KNOWN_MESSAGES_MIN: usize = 64;

@@ -221,7 +221,7 @@ impl World {
 
     /// Transactions that were sent after one more look.
     async fn publish(&mut self) -> usize {
-        self.session.publish(&mut self.work).await.unwrap();
+        self.session.publish(&mut self.work, Duration::ZERO).await.unwrap();
         self.node.sent.load(Ordering::Relaxed)
     }
 }
