@@ -24,6 +24,8 @@ pub const CONTENT_READ_GAS: u64 = 2_100;
 pub const CONTENT_READ_WORD_GAS: u64 = 8;
 /// Keeping content, a word: disk on every node, under a tenth of a slot's price because nothing in the trie grows.
 pub const CONTENT_WRITE_WORD_GAS: u64 = 2_000;
+/// Converting a number to another unit, before the units' bytes: with exponents at their limits it reduces fractions of a thousand bits.
+pub const CONVERT_GAS: u64 = 15_000;
 /// Sending value (Yellow Paper, G_callvalue).
 pub const TRANSFER_GAS: u64 = 9_000;
 /// Sending value to an account that does not exist (Yellow Paper, G_newaccount).

@@ -235,7 +235,7 @@ fn converted(
     rounding: Rounding,
 ) -> Result<I256, PrecompileError> {
     let bytes = u64::try_from(from.len().saturating_add(to.len())).unwrap_or(u64::MAX);
-    frame.charge(work::UNIT_BYTE.saturating_mul(bytes).saturating_add(work::NUMBER))?;
+    frame.charge(work::UNIT_BYTE.saturating_mul(bytes).saturating_add(prices::CONVERT_GAS))?;
     metered(frame, |_| {
         let number = Decimal::new(from_i256(number), exponent.into())?;
         ucum::convert(&number, from, to, to_exponent.into(), rounding)

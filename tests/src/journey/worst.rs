@@ -183,7 +183,7 @@ fn prepare(input: &Input) -> Option<(&'static str, u64, Run)> {
             ("translate", loading, Box::new(run))
         }
         Input::Convert(number, from, to, exponent) => {
-            let gas = prices::NUMBER + prices::UNIT_BYTE * (from.len() + to.len()) as u64;
+            let gas = pervade_precompiles::prices::CONVERT_GAS + prices::UNIT_BYTE * (from.len() + to.len()) as u64;
             let run = move |_: &mut Counter| {
                 ucum::convert(&Decimal::parse(&number)?, &from, &to, exponent, Rounding::HalfEven).map(drop)
             };
@@ -273,6 +273,7 @@ fn seeds() -> Vec<Input> {
         ("1", "YZEPTGMkhdadcmunpfazyKiMiGiTi", "m", 0),
         ("1", "[degF]", "K", -18),
         ("7", "((((m))))", "[ft_i]", 5),
+        ("93800858364050135332434576110663581146e-127", "Ym", "ym", 48),
         ("7", "m{a}", "[pi].[in_i]2/m", -77),
     ] {
         seeds.push(Input::Convert(number.into(), from.into(), to.into(), exponent));
