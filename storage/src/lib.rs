@@ -56,6 +56,7 @@ mod genesis;
 mod history;
 mod log_index;
 mod maintenance;
+mod manifest;
 mod memory_disk;
 mod node_cache;
 mod observations;

@@ -13,7 +13,7 @@ use crate::{
     codec::{FORMAT_VERSION, block::decode_header, key::block_key, meta},
     columns::{Column, block_cache, database_options},
     directory::{Markers, Store},
-    genesis,
+    genesis, manifest,
     memory_disk::MemoryDisk,
     overlay::Tip,
     witness::{HeadNotes, Witness},
@@ -277,8 +277,12 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     }
     let cache = block_cache(options.block_cache_bytes);
     let database_options = database_options(options);
+    let list = || if exists { DB::list_cf(&database_options, &path) } else { Ok(Vec::new()) };
+    // If the manifest cannot be mended, RocksDB's error says more.
+    let mend = || !options.read_only && manifest::cut_unwritten_end(&path).unwrap_or(false);
     let stored =
-        if exists { DB::list_cf(&database_options, &path).map_err(|e| open_error(e, dir))? } else { Vec::new() };
+        list().or_else(|error| if error.kind() == ErrorKind::Corruption && mend() { list() } else { Err(error) });
+    let stored = stored.map_err(|error| open_error(error, dir))?;
     // A writer makes the columns that an older format lacks; a reader cannot, and is told so when the format is read.
     let ours =
         Column::ALL.iter().filter(|column| !options.read_only || stored.iter().any(|name| name == column.name()));

@@ -53,6 +53,19 @@ fn a_damaged_file_of_rocksdb_is_an_error() {
 }
 
 #[test]
+fn a_manifest_whose_last_record_ends_in_zeros_is_what_a_power_loss_leaves() {
+    for (zeros, opens) in [(8, true), (7, false)] {
+        let chain = chain();
+        let path = file(&chain, |file| file.starts_with("MANIFEST"));
+        // Checksum, a length of 20, the type of a whole record.
+        let mut record = [&[1, 2, 3, 4, 20, 0, 1][..], &[9; 20]].concat();
+        record[27 - zeros..].fill(0);
+        fs::write(&path, [fs::read(&path).unwrap(), record].concat()).unwrap();
+        assert_eq!(open(&chain).is_ok_and(|storage| storage.header(7).unwrap().is_some()), opens, "{zeros} zeros");
+    }
+}
+
+#[test]
 fn a_damaged_table_is_an_error_when_it_is_read() {
     let chain = chain();
     {
