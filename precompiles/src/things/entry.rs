@@ -3,7 +3,7 @@
 //! ```text
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (of a retired thing: the last one), 160-223 generation, 224-231 key type, 232 registered now,
-//!       240-247 the least whose word counts, 248-249 kind, 250 offline
+//!       240-247 the least whose word counts, 248-249 kind, 250 offline, 251 a fleet on which a trigger was set
 //!   +1  bytes key
 //!   +2  string id
 //!   +3  keccak256 of the description, which is in the content table
@@ -41,6 +41,7 @@ const REGISTERED: Field = Field::new(232, 8);
 const VOUCHER: Field = Field::new(240, 8);
 const KIND: Field = Field::new(248, 2);
 const OFFLINE: Field = Field::new(250, 1);
+const WATCHED: Field = Field::new(251, 1);
 const EXPIRY: Field = Field::new(0, 64);
 const OPERATIONS: Field = Field::new(64, 8);
 const GRANT_GENERATION: Field = Field::new(72, 64);
@@ -150,6 +151,12 @@ impl Thing {
     /// The fleet that it is an instance of, or was retired from.
     pub(super) fn fleet(&self) -> Option<B256> {
         self.fleet.map(|(name, ..)| name)
+    }
+
+    /// Name and generation of its fleet, if a trigger was ever set on that.
+    pub(super) fn watched_fleet(&self) -> Option<(B256, u64)> {
+        let (name, _, head) = self.fleet?;
+        (!WATCHED.get(head).is_zero()).then(|| (name, GENERATION.get_u64(head)))
     }
 
     /// The entry with its owner, gateways and voucher: its fleet's, or its own.
@@ -339,6 +346,10 @@ impl Thing {
 
     pub(super) fn set_offline(&mut self, frame: &mut Frame<'_>, is_offline: bool) -> Result<()> {
         self.set_head(frame, OFFLINE.set_u64(self.head, is_offline.into()))
+    }
+
+    pub(super) fn set_watched(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.set_head(frame, WATCHED.set_u64(self.head, 1))
     }
 
     pub(super) fn set_values(&self, frame: &mut Frame<'_>, name: B256, values: &[String]) -> Result<()> {

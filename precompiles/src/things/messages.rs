@@ -223,11 +223,11 @@ fn spread(
         thing.set_offline(frame, offline)?;
         frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: message.thing, offline })?;
     }
-    let current = (message.thing, thing.generation());
-    triggers::published(frame, current, (time_ms, voucher))?;
+    let speaker = triggers::Speaker::new(message.thing, thing);
+    triggers::published(frame, &speaker, (time_ms, voucher))?;
     let Some(said) = said else { return Ok(()) };
     let observations = said.keep(frame, message.thing, voucher)?;
-    triggers::observe(frame, current, &observations, voucher)
+    triggers::observe(frame, &speaker, &observations, voucher)
 }
 
 fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {

@@ -61,7 +61,7 @@ pub use queue::Item;
 pub use requests::ContentRange;
 pub(crate) use requests::{Source, fetch};
 pub use tail::{Callback, begin, end, is_due, plan, promote, tell_failure};
-pub use triggers::observe;
+pub use triggers::{Speaker, observe};
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};

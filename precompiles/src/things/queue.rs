@@ -24,7 +24,7 @@ const ID: Field = Field::new(0, 248);
 /// A piece of work that is due, or will be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Item {
-    /// A trigger's action.
+    /// A trigger's action. Bits 0-63 are its id; the rest names the instance, if it is on a fleet.
     Trigger(U256),
     /// A request's callback, or its end after the deadline.
     Request(U256),

@@ -184,7 +184,7 @@ pub fn begin(frame: &mut Frame<'_>, item: Item) -> Result<Option<Callback>> {
         Item::Trigger(id) => {
             let Some(mut trigger) = Trigger::find(frame, id)? else { return Ok(None) };
             if trigger.is_asleep() {
-                frame.emit(THINGS_ADDRESS, &IThings::TriggerSlept { triggerId: id })?;
+                frame.emit(THINGS_ADDRESS, &IThings::TriggerSlept { triggerId: trigger.id })?;
             }
             if !trigger.is_queued() {
                 return Ok(None);
@@ -194,7 +194,7 @@ pub fn begin(frame: &mut Frame<'_>, item: Item) -> Result<Option<Callback>> {
             let worst = cost(frame, worst_gas(gas))?;
             if !balances::take(frame, trigger.owner(), worst)? {
                 triggers::settle(frame, &mut trigger, true)?;
-                frame.emit(THINGS_ADDRESS, &IThings::TriggerSlept { triggerId: id })?;
+                frame.emit(THINGS_ADDRESS, &IThings::TriggerSlept { triggerId: trigger.id })?;
                 return Ok(None);
             }
             Ok(Some(Callback { to: trigger.owner(), input: action.input.into(), gas }))
@@ -216,7 +216,9 @@ const REASON_BYTES_MAX: usize = 256;
 pub fn tell_failure(frame: &mut Frame<'_>, item: Item, output: &[u8]) -> Result<()> {
     let output = Bytes::copy_from_slice(output.get(..REASON_BYTES_MAX).unwrap_or(output));
     match item {
-        Item::Trigger(id) => frame.emit(THINGS_ADDRESS, &IThings::ActionFailed { triggerId: id, output }),
+        Item::Trigger(id) => {
+            frame.emit(THINGS_ADDRESS, &IThings::ActionFailed { triggerId: Trigger::id_of(id), output })
+        }
         Item::Request(id) => frame.emit(THINGS_ADDRESS, &IThings::CallbackFailed { requestId: id, output }),
     }
 }
@@ -235,7 +237,7 @@ pub fn end(frame: &mut Frame<'_>, item: Item, succeeded: bool, gas_used: u64) ->
                 triggers::settle(frame, &mut trigger, false)?;
             }
             let firing = trigger.firings(frame)?;
-            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: id, firing, succeeded })
+            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: trigger.id, firing, succeeded })
         }
         Item::Request(id) => {
             let used = INTRINSIC_GAS.saturating_add(gas_used).saturating_add(END_GAS);

@@ -11,6 +11,10 @@
 //!   +10  number of the observation that fired it, +11 bits 0-7 its exponent, 8-71 its time (unix ms); of an encounter,
 //!        72-135 when `thing` said so, 136-199 when the other one did (unix ms)
 //!   +12  thing that fired it, +13 the other
+//! A trigger on a fleet has a state for each instance, at keccak256(item . 2). The item has the trigger's id in bits 0-63, and
+//! bits 64-247 of keccak256(thing . generation):
+//!   +0   bits 0-63 last firing (unix seconds), 184-191 state (0: armed)
+//!   +10 to +13 as above
 //! Watchers at keccak256(property . keccak256(model . keccak256(generation . keccak256(thing . 10)))):
 //!   +0 uint256[] ids, +1 mapping(address owner => uint256 how many are its)
 //! Positions at keccak256(generation . keccak256(thing . 11)): +0 number, +1 bits 0-63 unix ms, 64-71 who vouched
@@ -18,13 +22,13 @@
 //!   said that it met `other`, 64-71 who vouched
 //! ```
 //! A trigger belongs to the generation of the things that it watches, and looks only while its owner may watch them.
-//! A trigger whose action waits to run does not fire again until it has run.
+//! A trigger whose action waits to run does not fire again until it has run; on a fleet, not for the same instance.
 mod evaluate;
 mod record;
 mod watch;
 
-pub use evaluate::observe;
 pub(super) use evaluate::published;
+pub use evaluate::{Speaker, observe};
 pub(super) use record::Trigger;
 pub(super) use watch::{least_voucher_of, trigger_of, unwatch, wake, watch, watch_vouched};
 
@@ -65,7 +69,7 @@ pub(super) fn put_to_sleep(frame: &mut Frame<'_>, id: U256) -> Result<()> {
 pub(super) fn fire(frame: &mut Frame<'_>, trigger: &mut Trigger, cause: &Cause) -> Result<()> {
     trigger.set_cause(frame, cause)?;
     trigger.set_state(frame, State::Queued)?;
-    queue::push(frame, trigger.owner(), Item::Trigger(trigger.id))
+    queue::push(frame, trigger.owner(), trigger.item())
 }
 
 /// A due action, ready to be called.

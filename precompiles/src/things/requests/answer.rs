@@ -117,5 +117,5 @@ pub(super) fn spread(frame: &mut Frame<'_>, request: &Request, answer: &Answer, 
         frame.emit(THINGS_ADDRESS, &event)?;
     }
     let observations = said.keep(frame, id, voucher)?;
-    triggers::observe(frame, (id, thing.generation()), &observations, voucher)
+    triggers::observe(frame, &triggers::Speaker::new(id, thing), &observations, voucher)
 }

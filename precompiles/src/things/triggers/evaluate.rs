@@ -13,7 +13,7 @@ use crate::{
         ENCOUNTERS,
         IThings::{self, Comparison, TriggerKind},
         POSITIONS, Result, Voucher, WATCHERS, balances,
-        entry::Thing,
+        entry::{Thing, WATCH_BIT},
         geodesy::Position,
         observations::Observation,
     },
@@ -32,6 +32,31 @@ pub(super) const ENCOUNTERS_KEY: (B256, B256) = (B256::ZERO, B256::with_last_byt
 /// A thing in one of its generations: what was set or said in an earlier one means nothing in a later one.
 pub(super) type Generation = (B256, u64);
 
+/// A thing that has said something.
+#[derive(Debug, Clone, Copy)]
+pub struct Speaker {
+    name: B256,
+    entry: Thing,
+}
+
+impl Speaker {
+    /// The registered thing with this name.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn load(frame: &mut Frame<'_>, name: B256) -> Result<Self> {
+        Ok(Self::new(name, Thing::load(frame, name)?))
+    }
+
+    pub(in crate::things) const fn new(name: B256, entry: Thing) -> Self {
+        Self { name, entry }
+    }
+
+    fn generation(&self) -> Generation {
+        (self.name, self.entry.generation())
+    }
+}
+
 /// The value of a thing's generation in a mapping by thing and generation.
 fn of_generation(frame: &mut Frame<'_>, table: U256, (thing, generation): Generation) -> Result<U256> {
     let of_thing = frame.mapping(table, thing)?;
@@ -48,31 +73,26 @@ pub(super) fn watchers_slot(frame: &mut Frame<'_>, of: Generation, (model, prope
 /// A message of a thing was accepted, whatever it says.
 pub(in crate::things) fn published(
     frame: &mut Frame<'_>,
-    thing: Generation,
+    speaker: &Speaker,
     (observed_at_ms, voucher): (u64, Voucher),
 ) -> Result<()> {
-    wake(frame, thing, (ANY_KEY, voucher), |_, _| Ok(Some(Cause { time_ms: observed_at_ms, ..Cause::default() })))
+    wake(frame, speaker, (ANY_KEY, voucher), |_, _| Ok(Some(Cause { time_ms: observed_at_ms, ..Cause::default() })))
 }
 
 /// A thing, in its present generation, said something in a message or as the answer to a request: lets those who watch it look.
 ///
 /// # Errors
 /// No gas for it, or the state cannot be read.
-pub fn observe(
-    frame: &mut Frame<'_>,
-    thing: (B256, u64),
-    observations: &[Observation],
-    voucher: Voucher,
-) -> Result<()> {
+pub fn observe(frame: &mut Frame<'_>, speaker: &Speaker, observations: &[Observation], voucher: Voucher) -> Result<()> {
     for seen in observations {
-        wake(frame, thing, ((seen.model, seen.property), voucher), |frame, trigger| match trigger.kind() {
+        wake(frame, speaker, ((seen.model, seen.property), voucher), |frame, trigger| match trigger.kind() {
             TriggerKind::Threshold => Ok(crosses(frame, trigger, seen)?.then(|| said_by(seen))),
             _ => Ok(Some(said_by(seen))),
         })?;
-        if seen.subject != thing.0 {
-            meet(frame, thing, (seen, voucher))?;
+        if seen.subject != speaker.name {
+            meet(frame, speaker, (seen, voucher))?;
         } else if seen.is_position {
-            move_to(frame, thing, (seen, voucher))?;
+            move_to(frame, speaker, (seen, voucher))?;
         }
     }
     Ok(())
@@ -83,41 +103,59 @@ fn said_by(seen: &Observation) -> Cause {
     Cause { number: seen.number, exponent: seen.exponent, time_ms: seen.time_ms, ..Cause::default() }
 }
 
-/// Lets each watcher of a list look; those that pay and that `decides` names fire.
+/// Lets each watcher in a list of the thing, and in the same list of its fleet, look; those that pay and that `decides` names fire.
 fn wake(
     frame: &mut Frame<'_>,
-    of: Generation,
+    speaker: &Speaker,
     (key, voucher): ((B256, B256), Voucher),
     mut decides: impl FnMut(&mut Frame<'_>, &mut Trigger) -> Result<Option<Cause>>,
 ) -> Result<()> {
-    let slot = watchers_slot(frame, of, key)?;
-    let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
-    if count == 0 {
-        return Ok(());
-    }
-    let first = frame.elements(slot)?;
-    for place in 0..count {
-        let id = frame.load(THINGS_ADDRESS, offset(first, place))?;
-        let Some(mut trigger) = Trigger::find(frame, id)? else { continue };
-        let rests = matches!(trigger.state(), State::Queued | State::Done | State::Asleep);
-        if rests || !suffices(voucher, &trigger) || !may_look(frame, &mut trigger)? {
+    for of in [Some(speaker.generation()), speaker.entry.watched_fleet()].into_iter().flatten() {
+        let slot = watchers_slot(frame, of, key)?;
+        let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
+        if count == 0 {
             continue;
         }
-        let before = frame.gas_left();
-        let cause = decides(frame, &mut trigger)?;
-        let used = LOOK_GAS.saturating_add(before.saturating_sub(frame.gas_left()));
-        pay_for_look(frame, trigger.owner(), used)?;
-        let Some(cause) = cause else { continue };
-        let (_, _, interval) = trigger.reach(frame)?;
-        let last = trigger.last_firing(frame)?;
-        let now = frame.call().block_timestamp;
-        if last != 0 && now < last.saturating_add(interval) {
-            continue;
+        let first = frame.elements(slot)?;
+        for place in 0..count {
+            let id = frame.load(THINGS_ADDRESS, offset(first, place))?;
+            let Some(mut trigger) = Trigger::find(frame, id)? else { continue };
+            if !rests(&trigger) && suffices(voucher, &trigger) && may_look(frame, &mut trigger)? {
+                look(frame, (speaker, of.0 != speaker.name), trigger, &mut decides)?;
+            }
         }
-        let (other, _) = other_thing(frame, &trigger, of.0)?;
-        fire(frame, &mut trigger, &Cause { things: (of.0, other), ..cause })?;
     }
     Ok(())
+}
+
+fn rests(trigger: &Trigger) -> bool {
+    matches!(trigger.state(), State::Queued | State::Done | State::Asleep)
+}
+
+/// One look, at the cost of the trigger's owner.
+fn look(
+    frame: &mut Frame<'_>,
+    (speaker, is_on_fleet): (&Speaker, bool),
+    mut trigger: Trigger,
+    decides: &mut impl FnMut(&mut Frame<'_>, &mut Trigger) -> Result<Option<Cause>>,
+) -> Result<()> {
+    let before = frame.gas_left();
+    if is_on_fleet {
+        trigger = trigger.for_instance(frame, speaker.generation())?;
+    }
+    // An instance's own grant comes before its fleet's.
+    let is_left_out = is_on_fleet && (rests(&trigger) || !speaker.entry.allows(frame, trigger.owner(), WATCH_BIT)?);
+    let cause = if is_left_out { None } else { decides(frame, &mut trigger)? };
+    let used = LOOK_GAS.saturating_add(before.saturating_sub(frame.gas_left()));
+    pay_for_look(frame, trigger.owner(), used)?;
+    let Some(cause) = cause else { return Ok(()) };
+    let (_, _, interval) = trigger.reach(frame)?;
+    let last = trigger.last_firing(frame)?;
+    if last != 0 && frame.call().block_timestamp < last.saturating_add(interval) {
+        return Ok(());
+    }
+    let (other, _) = other_thing(frame, &trigger, speaker.name)?;
+    fire(frame, &mut trigger, &Cause { things: (speaker.name, other), ..cause })
 }
 
 /// Whether somebody's word is as strong as the trigger wants it.
@@ -248,7 +286,8 @@ fn holds(comparison: Comparison, value: &BigInt, threshold: &BigInt) -> bool {
 }
 
 /// A thing said where it is: kept if it is newer than what is known, and looked at with the other's.
-fn move_to(frame: &mut Frame<'_>, thing: Generation, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
+fn move_to(frame: &mut Frame<'_>, speaker: &Speaker, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
+    let thing = speaker.generation();
     let slot = of_generation(frame, POSITIONS, thing)?;
     let known = SAID_MS.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?);
     let Some(here) = Position::unpack(seen.number) else { return Ok(()) };
@@ -257,7 +296,7 @@ fn move_to(frame: &mut Frame<'_>, thing: Generation, (seen, voucher): (&Observat
     }
     frame.store(THINGS_ADDRESS, slot, seen.number.into_raw())?;
     frame.store(THINGS_ADDRESS, offset(slot, 1), said(seen.time_ms, voucher))?;
-    wake(frame, thing, (POSITIONS_KEY, voucher), |frame, trigger| {
+    wake(frame, speaker, (POSITIONS_KEY, voucher), |frame, trigger| {
         Ok(comes_near(frame, trigger, thing.0, here, seen.time_ms)?.then(|| said_by(seen)))
     })
 }
@@ -287,8 +326,8 @@ fn comes_near(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256, here: P
 }
 
 /// A thing said that it met another one: counts when both said so.
-fn meet(frame: &mut Frame<'_>, thing: Generation, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
-    let other = seen.subject;
+fn meet(frame: &mut Frame<'_>, speaker: &Speaker, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
+    let (thing, other) = (speaker.generation(), seen.subject);
     let own = of_generation(frame, ENCOUNTERS, thing)?;
     let own = frame.mapping(own, other)?;
     let known = SAID_MS.get_u64(frame.load(THINGS_ADDRESS, own)?);
@@ -304,7 +343,7 @@ fn meet(frame: &mut Frame<'_>, thing: Generation, (seen, voucher): (&Observation
         }
         None => U256::ZERO,
     };
-    wake(frame, thing, (ENCOUNTERS_KEY, voucher), |frame, trigger| {
+    wake(frame, speaker, (ENCOUNTERS_KEY, voucher), |frame, trigger| {
         let other_time = said_for(trigger, heard);
         let pair = (trigger.thing(frame)?, trigger.other_thing(frame)?);
         let (_, max_age, _) = trigger.reach(frame)?;

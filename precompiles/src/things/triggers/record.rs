@@ -2,7 +2,7 @@
 use crate::{
     Frame,
     slots::{Field, offset, word},
-    things::{IThings, Result, TRIGGERS, Voucher, custom},
+    things::{IThings, Item, Result, TRIGGERS, Voucher, custom},
 };
 use alloy_primitives::{Address, B256, FixedBytes, I256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -30,6 +30,9 @@ const FIRED_EXPONENT: Field = Field::new(0, 8);
 const FIRED_TIME: Field = Field::new(8, 64);
 const MET: Field = Field::new(72, 64);
 const OTHER_MET: Field = Field::new(136, 64);
+/// The parts of an item of the queue.
+const ITEM_TRIGGER: Field = Field::new(0, 64);
+const ITEM_INSTANCE: Field = Field::new(64, 184);
 
 /// What a trigger waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,19 +61,68 @@ pub(in crate::things) struct Cause {
     pub(in crate::things) met_ms: (u64, u64),
 }
 
+impl State {
+    fn of(head: U256) -> Self {
+        match STATE.get_u64(head) {
+            0 | 1 => Self::Armed,
+            2 => Self::Fired,
+            3 => Self::Queued,
+            4 => Self::Asleep,
+            _ => Self::Done,
+        }
+    }
+}
+
 /// A stored trigger.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::things) struct Trigger {
     pub(in crate::things) id: U256,
     slot: U256,
     head: U256,
+    /// Of a trigger on a fleet: the instance that is looked at.
+    instance: Option<Instance>,
+}
+
+/// The state of a trigger on a fleet for one instance.
+#[derive(Debug, Clone, Copy)]
+struct Instance {
+    item: U256,
+    slot: U256,
+    head: U256,
 }
 
 impl Trigger {
-    pub(in crate::things) fn find(frame: &mut Frame<'_>, id: U256) -> Result<Option<Self>> {
+    /// By its id, or by its item in the queue.
+    pub(in crate::things) fn find(frame: &mut Frame<'_>, item: U256) -> Result<Option<Self>> {
+        let id = ITEM_TRIGGER.get(item);
         let slot = frame.mapping_of(TRIGGERS, id)?;
         let head = frame.load(THINGS_ADDRESS, slot)?;
-        Ok((!head.is_zero()).then_some(Self { id, slot, head }))
+        if head.is_zero() {
+            return Ok(None);
+        }
+        let trigger = Self { id, slot, head, instance: None };
+        Ok(Some(if item == id { trigger } else { trigger.with_item(frame, item)? }))
+    }
+
+    /// A trigger on a fleet, as it is for one generation of an instance.
+    pub(super) fn for_instance(self, frame: &mut Frame<'_>, (thing, generation): (B256, u64)) -> Result<Self> {
+        let hash = frame.keccak(&[thing, U256::from(generation).into()].concat())?;
+        self.with_item(frame, ITEM_INSTANCE.set(self.id, ITEM_INSTANCE.get(word(hash))))
+    }
+
+    fn with_item(self, frame: &mut Frame<'_>, item: U256) -> Result<Self> {
+        let slot = frame.mapping_of(TRIGGERS, item)?;
+        Ok(Self { instance: Some(Instance { item, slot, head: frame.load(THINGS_ADDRESS, slot)? }), ..self })
+    }
+
+    /// What stands for its action in the queue.
+    pub(super) fn item(&self) -> Item {
+        Item::Trigger(self.instance.map_or(self.id, |instance| instance.item))
+    }
+
+    /// The id of the trigger that an item of the queue is of.
+    pub(in crate::things) fn id_of(item: U256) -> U256 {
+        ITEM_TRIGGER.get(item)
     }
 
     /// A trigger whose action waits in the queue.
@@ -89,7 +141,8 @@ impl Trigger {
     }
 
     pub(super) fn load(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
-        Self::find(frame, id)?.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
+        let found = Self::find(frame, id)?.filter(|trigger| trigger.id == id);
+        found.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
     }
 
     /// Writes a new trigger, which watches these generations of the thing and the other one.
@@ -129,15 +182,20 @@ impl Trigger {
         }
         let generations = OTHER_GENERATION.set_u64(GENERATION.set_u64(U256::ZERO, generation), other);
         frame.store(THINGS_ADDRESS, offset(slot, 9), generations)?;
-        Ok(Self { id, slot, head })
+        Ok(Self { id, slot, head, instance: None })
+    }
+
+    /// What it fired on, from place 10 on, is an instance's own.
+    fn slot_of(&self, place: u64) -> U256 {
+        offset(self.instance.filter(|_| place >= 10).map_or(self.slot, |instance| instance.slot), place)
     }
 
     fn field(&self, frame: &mut Frame<'_>, place: u64) -> Result<U256> {
-        frame.load(THINGS_ADDRESS, offset(self.slot, place))
+        frame.load(THINGS_ADDRESS, self.slot_of(place))
     }
 
     fn set_field(&self, frame: &mut Frame<'_>, place: u64, value: U256) -> Result<()> {
-        frame.store(THINGS_ADDRESS, offset(self.slot, place), value)
+        frame.store(THINGS_ADDRESS, self.slot_of(place), value)
     }
 
     /// Time of the value that last fired a threshold, or armed it again, unix ms.
@@ -170,17 +228,24 @@ impl Trigger {
         i8::from_be_bytes([EXPONENT.get(self.head).byte(0)])
     }
 
+    /// A trigger on a fleet sleeps and ends as a whole. What was queued before it fell asleep runs if it can be paid.
     pub(in crate::things) fn state(&self) -> State {
-        match STATE.get_u64(self.head) {
-            1 => State::Armed,
-            2 => State::Fired,
-            3 => State::Queued,
-            4 => State::Asleep,
-            _ => State::Done,
+        match (State::of(self.head), self.instance.map(|instance| State::of(instance.head))) {
+            (State::Asleep, Some(State::Queued)) => State::Queued,
+            (State::Armed, Some(of_instance)) => of_instance,
+            (whole, _) => whole,
         }
     }
 
     pub(in crate::things) fn set_state(&mut self, frame: &mut Frame<'_>, state: State) -> Result<()> {
+        if let Some(instance) = &mut self.instance {
+            let is_of_whole = matches!(state, State::Asleep | State::Done);
+            instance.head = STATE.set_u64(instance.head, if is_of_whole { State::Armed } else { state } as u64);
+            frame.store(THINGS_ADDRESS, instance.slot, instance.head)?;
+            if !is_of_whole {
+                return Ok(());
+            }
+        }
         self.head = STATE.set_u64(self.head, state as u64);
         frame.store(THINGS_ADDRESS, self.slot, self.head)
     }
@@ -218,7 +283,10 @@ impl Trigger {
     }
 
     pub(super) fn last_firing(&self, frame: &mut Frame<'_>) -> Result<u64> {
-        Ok(LAST_FIRING.get_u64(self.field(frame, 9)?))
+        Ok(LAST_FIRING.get_u64(match self.instance {
+            Some(instance) => instance.head,
+            None => self.field(frame, 9)?,
+        }))
     }
 
     pub(super) fn scheduled(&self, frame: &mut Frame<'_>) -> Result<u64> {
@@ -248,10 +316,14 @@ impl Trigger {
         Ok(FIRINGS.get(self.field(frame, 8)?).saturating_to())
     }
 
-    pub(super) fn count_firing(&self, frame: &mut Frame<'_>, now: u64) -> Result<()> {
+    pub(super) fn count_firing(&mut self, frame: &mut Frame<'_>, now: u64) -> Result<()> {
         let word = self.field(frame, 8)?;
         let firings = FIRINGS.get_u64(word).saturating_add(1);
         self.set_field(frame, 8, FIRINGS.set_u64(word, firings))?;
+        if let Some(instance) = &mut self.instance {
+            instance.head = LAST_FIRING.set_u64(instance.head, now);
+            return frame.store(THINGS_ADDRESS, instance.slot, instance.head);
+        }
         let word = self.field(frame, 9)?;
         self.set_field(frame, 9, LAST_FIRING.set_u64(word, now))
     }

@@ -11,7 +11,7 @@ use crate::{
     things::{
         IThings::{self, TriggerKind},
         Result, TRIGGER_COUNT, Voucher, balances, custom,
-        entry::{Thing, WATCH_BIT},
+        entry::{Kind, Thing, WATCH_BIT},
         quotas, shares, wheel,
     },
 };
@@ -44,9 +44,15 @@ fn set(frame: &mut Frame<'_>, of: IThings::Trigger, least: Voucher) -> Result<U2
     frame.store(THINGS_ADDRESS, TRIGGER_COUNT, id)?;
     let mut generations = Vec::new();
     for (thing, key) in wakers(&of) {
-        let found = Thing::load(frame, thing)?;
+        let mut found = match of.kind {
+            TriggerKind::Threshold | TriggerKind::Published => Thing::load_any(frame, thing)?,
+            _ => Thing::load(frame, thing)?,
+        };
         if !found.allows(frame, owner, WATCH_BIT)? {
             return Err(custom(&IThings::NotAuthorized { caller: owner }));
+        }
+        if found.kind() == Kind::Fleet {
+            found.set_watched(frame)?;
         }
         join(frame, (thing, found.generation()), key, (id, owner))?;
         generations.push(found.generation());
@@ -125,8 +131,11 @@ fn watched(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<Vec<Generation>> 
 /// Whether a trigger's owner may still watch what it watches: the same generations, with a grant that holds.
 pub(super) fn is_permitted(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
     for (thing, generation) in watched(frame, trigger)? {
-        let Some(found) = Thing::find(frame, thing)? else { return Ok(false) };
-        if found.generation() != generation || !found.allows(frame, trigger.owner(), WATCH_BIT)? {
+        let found = Thing::at(frame, thing)?;
+        if !found.is_registered()
+            || found.generation() != generation
+            || !found.allows(frame, trigger.owner(), WATCH_BIT)?
+        {
             return Ok(false);
         }
     }
@@ -178,7 +187,8 @@ fn load_to_end(frame: &mut Frame<'_>, id: U256) -> Result<Trigger> {
         return Ok(trigger);
     }
     for (thing, _) in watched(frame, &trigger)? {
-        if Thing::find(frame, thing)?.is_some_and(|found| found.owner() == caller) {
+        let found = Thing::at(frame, thing)?;
+        if found.is_registered() && found.owner() == caller {
             return Ok(trigger);
         }
     }

@@ -26,7 +26,7 @@ fn registration(title: &str) -> IThings::registerFleetCall {
     IThings::registerFleetCall { id: ID.to_owned(), model: model(title) }
 }
 
-fn fleet(harness: &mut Harness, gateways: &[Address], least: Voucher) -> B256 {
+pub(super) fn fleet(harness: &mut Harness, gateways: &[Address], least: Voucher) -> B256 {
     let thing = send(harness, OWNER, &registration("Sensor {{EUI}}")).unwrap();
     send(harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: gateways.to_vec() }).unwrap();
     send(harness, OWNER, &IThings::setVoucherCall { thing, least }).unwrap();
@@ -37,7 +37,7 @@ fn enrollment(fleet: B256, value: &str) -> IThings::enrollCall {
     IThings::enrollCall { fleet, instances: vec![vec![value.to_owned()]] }
 }
 
-fn enroll(harness: &mut Harness, by: Address, fleet: B256, value: &str) -> Option<B256> {
+pub(super) fn enroll(harness: &mut Harness, by: Address, fleet: B256, value: &str) -> Option<B256> {
     send(harness, by, &enrollment(fleet, value)).unwrap().pop().filter(|thing| !thing.is_zero())
 }
 

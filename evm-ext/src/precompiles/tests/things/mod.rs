@@ -1,6 +1,7 @@
 //! Things by their own interface, on the real machine.
 mod attested;
 mod fetched;
+mod fleet_triggers;
 mod fleets;
 mod machine;
 mod mapped;

@@ -2,6 +2,7 @@
 use super::{CONTRACT, Device, MODEL, OTHER, OWNER, PROPERTY, RELAYER, harness, refusal, send, trigger};
 use crate::precompiles::harness::{Harness, START};
 use alloy_primitives::{B256, FixedBytes, I256, U256};
+use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{CALLBACK_GAS_MAX, RADIUS_METRES_MAX, THINGS_ADDRESS, WATCHERS_MAX};
 use pervade_contracts::IThings::{self, TriggerKind, Voucher};
 use pervade_precompiles::things::{self, Item, Observation, begin, end, plan, promote};
@@ -20,6 +21,11 @@ pub(super) fn grant(harness: &mut Harness, device: &Device) {
 
 /// Runs what is due as a block does, and answers the ids of the triggers whose actions were to be called.
 pub(super) fn due(harness: &mut Harness) -> Vec<u64> {
+    actions(harness).into_iter().map(|(id, ..)| id).collect()
+}
+
+/// The same with what the actions are told: id, thing and other thing.
+pub(super) fn actions(harness: &mut Harness) -> Vec<(u64, B256, B256)> {
     let items = harness
         .as_protocol_with_logs(THINGS_ADDRESS, |frame| {
             promote(frame)?;
@@ -30,10 +36,10 @@ pub(super) fn due(harness: &mut Harness) -> Vec<u64> {
     for (item, _) in items {
         harness
             .as_protocol_with_logs(THINGS_ADDRESS, |frame| {
-                if begin(frame, item)?.is_some() {
+                if let Some(callback) = begin(frame, item)? {
                     end(frame, item, true, 50_000)?;
-                    if let Item::Trigger(id) = item {
-                        called.push(id.to());
+                    if let Item::Trigger(_) = item {
+                        called.push(SolValue::abi_decode_params(&callback.input[4..]).unwrap());
                     }
                 }
                 Ok(())
@@ -57,8 +63,8 @@ pub(super) fn seen(subject: B256, number: i64, exponent: i8, time_ms: u64) -> Ob
 
 pub(super) fn observe(harness: &mut Harness, thing: B256, observation: Observation) {
     let done = harness.as_protocol_with_logs(THINGS_ADDRESS, |frame| {
-        let generation = things::thing(frame, thing)?.generation;
-        things::observe(frame, (thing, generation), std::slice::from_ref(&observation), Voucher::Thing)
+        let speaker = things::Speaker::load(frame, thing)?;
+        things::observe(frame, &speaker, std::slice::from_ref(&observation), Voucher::Thing)
     });
     done.unwrap();
 }
