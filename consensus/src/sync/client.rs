@@ -3,7 +3,7 @@
 //! A peer's head is a claim and costs nothing: a peer that does not make it good is asked last, and is believed no further
 //! than it got, until it says something new. Whether blocks are true is checked later, when the set that decides
 //! their height is known.
-use super::{SYNC_BATCH_MAX, SyncRequest, SyncResponse};
+use super::{SYNC_BATCH_BYTES, SYNC_BATCH_MAX, SyncRequest, SyncResponse};
 use crate::{
     PeerId,
     action::{Action, Offence},
@@ -19,6 +19,8 @@ pub(crate) const PEERS_MAX: usize = 256;
 pub(crate) const REQUESTS_MAX: usize = 4;
 /// Heights ahead of the current one that are asked for.
 pub(crate) const WINDOW: u64 = 512;
+/// Fewer where blocks are large: as many as make so many bytes.
+const WINDOW_BYTES: usize = 48 << 20;
 /// Bodies waiting for their turn, bytes. Beyond it only the next block is asked for.
 pub(crate) const READY_BYTES_MAX: usize = 64 << 20;
 
@@ -35,6 +37,8 @@ pub(crate) struct SyncClient {
     requests: BTreeMap<u64, Pending>,
     ready: BTreeMap<u64, Fetched>,
     ready_bytes: usize,
+    /// Mean size of the bodies in the last answer.
+    body_bytes: usize,
     next_id: u64,
     next_poll_ms: u64,
     /// When a peer was first seen to have the current height.
@@ -149,6 +153,8 @@ impl SyncClient {
                 if let Some(known) = self.peers.get_mut(&peer) {
                     known.failures = 0;
                 }
+                let bytes = blocks.iter().map(|block| block.body.len()).fold(0, usize::saturating_add);
+                self.body_bytes = bytes.checked_div(blocks.len()).unwrap_or(0);
                 for block in blocks {
                     self.keep(Fetched { peer: peer.clone(), block }, height);
                 }
@@ -265,10 +271,6 @@ impl SyncClient {
 
     /// First heights that are neither here nor asked for.
     fn gap(&self, height: u64, target: u64) -> Option<(u64, u64)> {
-        let is_full = self.ready_bytes >= READY_BYTES_MAX;
-        // The window moves by whole batches: else each new height would be a request for one block.
-        let window_end = (height.saturating_add(WINDOW) / SYNC_BATCH_MAX).saturating_mul(SYNC_BATCH_MAX);
-        let end = if is_full { height } else { target.min(window_end) };
         let mut asked: Vec<(u64, u64)> = Vec::new();
         for pending in self.requests.values() {
             if let SyncRequest::Blocks { from, count } = pending.request {
@@ -278,13 +280,26 @@ impl SyncClient {
         if asked.len() >= REQUESTS_MAX {
             return None;
         }
+        // What does not fit would be dropped, and fetched again.
+        let coming_bytes = SYNC_BATCH_BYTES.saturating_mul(asked.len().saturating_add(1));
+        let is_full = self.ready_bytes.saturating_add(coming_bytes) > READY_BYTES_MAX;
+        let batch = self.blocks_in(SYNC_BATCH_BYTES).min(SYNC_BATCH_MAX);
+        // The window moves by whole batches: else each new height would be a request for one block.
+        let window_end = height.saturating_add(self.blocks_in(WINDOW_BYTES).min(WINDOW));
+        let window_end = window_end.saturating_sub(window_end.checked_rem(batch).unwrap_or(0));
+        let end = if is_full { height } else { target.min(window_end) };
         let mut here = self.ready.range(height..).map(|(at, _)| *at).peekable();
         let is_asked = |at: &u64| asked.iter().any(|(from, end)| (*from..*end).contains(at));
         let mut missing = (height..=end).filter(|at| here.next_if_eq(at).is_none() && !is_asked(at)).peekable();
         let from = *missing.peek()?;
-        let batch = from..from.saturating_add(SYNC_BATCH_MAX);
+        let batch = from..from.saturating_add(batch);
         let count = batch.zip(missing).take_while(|(at, missing)| at == missing).count() as u64;
         Some((from, count))
+    }
+
+    /// How many blocks like the last ones make so many bytes; at least one.
+    fn blocks_in(&self, bytes: usize) -> u64 {
+        bytes.checked_div(self.body_bytes).map_or(u64::MAX, |count| count.max(1) as u64)
     }
 
     /// An idle peer that claims to have `from`: one of those with the fewest failures. If all of those pause, they are waited for.

@@ -3,7 +3,7 @@ use super::{CHAIN, address, certificate, set, signer};
 use crate::{
     Action, DecidedBlock, Offence, PeerId, Secp256k1Verifier, Signer, SplitMix64,
     parts::{Assemblies, BlockPart, PartOutcome, PartsHead},
-    sync::{SyncClient, SyncRequest, SyncResponse, SyncServer},
+    sync::{SYNC_BATCH_BYTES, SyncClient, SyncRequest, SyncResponse, SyncServer},
 };
 use alloy_primitives::B256;
 use bytes::Bytes;
@@ -180,6 +180,31 @@ fn a_full_window_is_refilled_by_whole_batches() {
     assert_eq!(client.following(635), blocks(636, 64));
     assert_eq!(client.following(690), blocks(691, 10));
     assert!(client.following(290).is_empty(), "a gap");
+}
+
+#[test]
+fn large_blocks_are_fetched_once_however_slowly_they_are_executed() {
+    const BODY_BYTES: usize = 1_000_000;
+    const HEAD: u64 = 200;
+    let (mut random, mut client) = (SplitMix64::new(1), SyncClient::default());
+    for index in 0..4 {
+        client.on_head(peer(index), HEAD);
+    }
+    let (body, mut fetched, mut height) = (Bytes::from(vec![0; BODY_BYTES]), 0, 1);
+    for now_ms in (0..100_000).step_by(25) {
+        for (id, peer, from, count) in asked(&client.drive(now_ms, height, &mut random)) {
+            let mut answer = blocks(from, count.min((SYNC_BATCH_BYTES / BODY_BYTES) as u64));
+            answer.iter_mut().for_each(|block| block.body = body.clone());
+            fetched += answer.len() as u64;
+            assert!(fetched <= HEAD, "at height {height}");
+            client.on_response(id, peer, &SyncResponse::Blocks(answer).encoded(), height);
+        }
+        if now_ms % 200 == 0 && client.ready(height).is_some() {
+            height += 1;
+            client.on_height(height);
+        }
+    }
+    assert_eq!(height, HEAD + 1);
 }
 
 #[test]
