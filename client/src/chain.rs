@@ -242,14 +242,17 @@ async fn walk(node: &impl Node, light: &mut LightClient, to: Value) -> Result<us
     let mut changes = 0_usize;
     for _ in 0..PAGES_MAX {
         let head: CertifiedHeader = ask(node, "pervade_getCommitCertificate", vec![to.clone()]).await?;
-        if light.finish(&head)? {
-            return Ok(changes);
-        }
+        // A head that names the known validators again, after others, is signed by those: it is refused until they are known.
+        let refusal = match light.finish(&head) {
+            Ok(true) => return Ok(changes),
+            Ok(false) => ProofError::Malformed { what: "a head that names unknown validators" },
+            Err(error) => error,
+        };
         let from = U64::from(light.header().number.saturating_add(1));
         let page: Vec<ValidatorChange> =
             ask(node, "pervade_getValidatorChanges", vec![json!(from), to.clone()]).await?;
         if page.is_empty() {
-            return Err(ProofError::Malformed { what: "a head that names unknown validators" }.into());
+            return Err(refusal.into());
         }
         for change in page {
             light.follow(&change)?;

@@ -126,7 +126,8 @@ impl LightClient {
     /// Takes a step to a later block. `false`: it names other validators; there is a change to follow before it.
     ///
     /// # Errors
-    /// It is not decided by the validators in office, or before the header that is believed.
+    /// It is not decided by the validators in office, or before the header that is believed. An honest node shows such a block
+    /// when other validators have decided in between, and this block brings the known ones back: follow its changes first.
     pub fn finish(&mut self, block: &CertifiedHeader) -> Result<bool, ProofError> {
         if keccak256(&block.header) == self.hash() {
             return Ok(true);

@@ -1,7 +1,9 @@
 //! [`pervade_client::Chain`] behind a node that shows a [`World`].
-use crate::world::World;
+use crate::world::{World, certified};
+use alloy_consensus::Header;
 use alloy_primitives::{B256, U64, keccak256};
-use pervade_client::{CertifiedHeader, Chain, ClientError, Node, ProofError};
+use pervade_client::{CertifiedHeader, Chain, ClientError, Node, ProofError, ValidatorChange};
+use pervade_light::validator_set_hash;
 use serde_json::{Value, json};
 
 /// A node whose head is far behind the blocks of the [`World`].
@@ -10,6 +12,8 @@ struct Late {
     head: CertifiedHeader,
     /// What it shows as the header of block 900.
     shown: CertifiedHeader,
+    /// With their numbers.
+    changes: Vec<(u64, ValidatorChange)>,
 }
 
 const HEAD: u64 = 10_000;
@@ -17,7 +21,12 @@ const HEAD: u64 = 10_000;
 impl Late {
     fn new() -> Self {
         let world = World::new();
-        Self { head: world.later_head(HEAD), shown: world.head.clone(), world }
+        Self {
+            head: world.later_head(HEAD),
+            shown: world.head.clone(),
+            changes: vec![(700, world.change.clone())],
+            world,
+        }
     }
 
     fn certified(&self, block: &Value) -> CertifiedHeader {
@@ -35,8 +44,11 @@ impl Node for Late {
     async fn call(&self, method: &'static str, params: Vec<Value>) -> Result<Value, ClientError> {
         let answer = match method {
             "pervade_getCommitCertificate" => json!(self.certified(&params[0])),
-            "pervade_getValidatorChanges" if params[0] == json!("0x0") => json!([]),
-            "pervade_getValidatorChanges" => json!([self.world.change]),
+            "pervade_getValidatorChanges" => {
+                let number = |at: usize| serde_json::from_value::<U64>(params[at].clone()).map_or(HEAD, |n| n.to());
+                let changes = self.changes.iter().filter(|(at, _)| (number(0)..=number(1)).contains(at));
+                json!(changes.map(|(_, change)| change).collect::<Vec<_>>())
+            }
             "pervade_getValidators" => json!({ "validators": self.world.first }),
             "pervade_getReceiptProof" => {
                 let proof = self.world.receipt(1);
@@ -86,4 +98,14 @@ async fn an_old_block_from_before_the_client_began_is_not_believed() {
     let (trusted, transaction) = (keccak256(&node.head.header), node.world.hash(1));
     let refused = begin(node, trusted).await.receipt(transaction).await.unwrap_err();
     assert!(matches!(refused, ClientError::Proof(ProofError::Ancestor { number: 900 })), "{refused}");
+}
+
+#[tokio::test]
+async fn a_head_that_brings_the_first_validators_back_is_reached_by_way_of_the_second() {
+    let mut node = Late::new();
+    let header = Header { number: HEAD, extra_data: validator_set_hash(&node.world.first).into(), ..Header::default() };
+    node.head = certified(&node.world.chain, &header, &[2, 3, 4, 5, 6]);
+    node.changes.push((HEAD, ValidatorChange { block: node.head.clone(), next_validators: node.world.first.clone() }));
+    let genesis = node.world.chain.genesis_hash;
+    begin(node, genesis).await;
 }

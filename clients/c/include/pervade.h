@@ -153,7 +153,8 @@ pervade_light *pervade_light_restore(uint64_t chain_id, const uint8_t genesis_ha
 void pervade_light_free(pervade_light *light); /* null does nothing */
 
 /* Goes to a later block by its certificate (pervade_getCommitCertificate). PERVADE_OTHER_VALIDATORS: go along the changes in between
-   first, which pervade_getValidatorChanges lists, each with its `next_validators`; otherwise there are none. */
+   first, which pervade_getValidatorChanges lists, each with its `next_validators`; otherwise there are none. Do the same after
+   PERVADE_NOT_PROVED before you give the node up: a block that brings back the validators that you know is signed by others. */
 pervade_status pervade_light_advance(pervade_light *light, pervade_bytes header, pervade_bytes certificate, pervade_validators next_validators);
 
 pervade_head pervade_light_head(const pervade_light *light);

@@ -8,13 +8,11 @@
 //! a third of a set that once decided blocks signs what it likes.
 use crate::{NodeError, remote::Remote};
 use alloy_consensus::Header;
-use alloy_primitives::{B256, Bytes, U64, keccak256};
-use alloy_rlp::Decodable;
+use alloy_primitives::{B256, U64, keccak256};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use pervade_chainspec::{ChainSpec, ValidatorConfig, validator_set_hash};
-use pervade_light::{CommitCertificate, LightState, LightStep, Secp256k1Verifier, signing::ChainIdentity};
-use serde::{Deserialize, Deserializer};
+use pervade_chainspec::ChainSpec;
+use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange};
 use serde_json::json;
 use std::{path::PathBuf, str::FromStr};
 
@@ -66,35 +64,6 @@ pub struct VerifiedHead {
     pub changes: usize,
 }
 
-/// A header with its certificate, as a node shows it.
-#[derive(Debug, Deserialize)]
-struct CertifiedHeader {
-    header: Bytes,
-    certificate: Option<Bytes>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ValidatorChange {
-    #[serde(flatten)]
-    block: CertifiedHeader,
-    #[serde(deserialize_with = "validators")]
-    next_validators: Vec<ValidatorConfig>,
-}
-
-fn validators<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ValidatorConfig>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Entry {
-        account: alloy_primitives::Address,
-        public_key: Bytes,
-        power: u64,
-    }
-    let entries = Vec::<Entry>::deserialize(deserializer)?;
-    let validator = |Entry { account, public_key, power }| ValidatorConfig { account, public_key, power };
-    Ok(entries.into_iter().map(validator).collect())
-}
-
 /// Runs `pervade verify ...`.
 ///
 /// # Errors
@@ -122,141 +91,63 @@ pub async fn verify(
     progress.set_style(
         ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
     );
-    let mut walk = Walk::from_genesis(spec)?;
-    if let Some(checkpoint) = checkpoint {
-        walk.begin_at(remote, checkpoint).await?;
-    }
+    let (mut light, mut changes) = (begin(remote, spec, checkpoint).await?, 0_usize);
     for _ in 0..PAGES_MAX {
-        progress.set_message(format!("block {}: {} changes of the validator set", walk.header.number, walk.changes));
+        let believed = light.header().number;
+        progress.set_message(format!("block {believed}: {changes} changes of the validator set"));
         progress.tick();
-        let from = U64::from(walk.header.number.saturating_add(1));
         let head: CertifiedHeader = remote.call("pervade_getCommitCertificate", json!(["latest"])).await?;
-        let number = decode_header(&head.header)?.number;
-        let page: Vec<ValidatorChange> = if number > walk.header.number {
-            remote.call("pervade_getValidatorChanges", json!([from, U64::from(number)])).await?
-        } else {
-            Vec::new()
-        };
-        let last = page.is_empty();
-        for change in page {
-            walk.change(&change)?;
-        }
+        let number = number_of(&head)?;
+        let page = if number > believed { changes_in(remote, believed + 1, number).await? } else { Vec::new() };
         // A head that came with a change is in the next page.
-        if last && walk.finish(&head)? {
+        if page.is_empty() && light.finish(&head).map_err(unproved)? {
             progress.finish_and_clear();
-            return Ok(walk.verified());
+            return Ok(VerifiedHead { header: light.header().clone(), hash: light.hash(), changes });
         }
+        page.iter().try_for_each(|change| light.follow(change)).map_err(unproved)?;
+        changes += page.len();
     }
     Err(refuse("the node shows changes of the validator set without end"))
 }
 
-/// How far the walk is.
-struct Walk {
-    chain: ChainIdentity,
-    verifier: Secp256k1Verifier,
-    state: LightState,
-    /// The header of `state`.
-    header: Header,
-    changes: usize,
+/// At the genesis, or at a trusted block with the set that its header names.
+async fn begin(remote: &Remote, spec: &ChainSpec, checkpoint: Option<Checkpoint>) -> Result<LightClient, NodeError> {
+    let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
+    let first = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
+    let Some(Checkpoint { number, hash }) = checkpoint else {
+        let header = alloy_rlp::encode(spec.genesis_header());
+        return LightClient::new(chain, chain.genesis_hash, &header, first).map_err(unproved);
+    };
+    let shown: CertifiedHeader = remote.call("pervade_getCommitCertificate", json!([U64::from(number)])).await?;
+    if keccak256(&shown.header) != hash {
+        return Err(refuse(format!("block {number} of the node is not {hash}")));
+    }
+    // Which of the sets is in force is proved by its hash alone.
+    let with = |validators: &[_]| LightClient::new(chain, hash, &shown.header, validators).ok();
+    let (mut light, mut from) = (with(first), 0);
+    for _ in 0..PAGES_MAX {
+        if let Some(light) = light {
+            return Ok(light);
+        }
+        let page = changes_in(remote, from, number).await?;
+        let Some(last) = page.last() else { break };
+        from = number_of(&last.block)?.saturating_add(1);
+        light = page.iter().rev().find_map(|change| with(&change.next_validators));
+    }
+    Err(refuse(format!("the node does not show the validators that block {number} names")))
 }
 
-impl Walk {
-    fn from_genesis(spec: &ChainSpec) -> Result<Self, NodeError> {
-        let members = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
-        let header = spec.genesis_header().clone();
-        Ok(Self {
-            chain: ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() },
-            verifier: Secp256k1Verifier::default(),
-            state: LightState::begin(0, spec.genesis_hash(), named(&header), members)?,
-            header,
-            changes: 0,
-        })
-    }
-
-    /// Trusts a block, and takes the set that its header names.
-    async fn begin_at(&mut self, remote: &Remote, checkpoint: Checkpoint) -> Result<(), NodeError> {
-        let Checkpoint { number, hash } = checkpoint;
-        let shown: CertifiedHeader = remote.call("pervade_getCommitCertificate", json!([U64::from(number)])).await?;
-        if keccak256(&shown.header) != hash {
-            return Err(refuse(format!("block {number} of the node is not {hash}")));
-        }
-        let header = decode_header(&shown.header)?;
-        if named(&header) == self.state.validators.hash() {
-            (self.state.height, self.state.block_hash, self.header) = (number, hash, header);
-            return Ok(());
-        }
-        let mut from = 0;
-        for _ in 0..PAGES_MAX {
-            let page: Vec<ValidatorChange> =
-                remote.call("pervade_getValidatorChanges", json!([U64::from(from), U64::from(number)])).await?;
-            // Which of the sets is in force is proved by its hash alone.
-            let in_force = |change: &&ValidatorChange| validator_set_hash(&change.next_validators) == named(&header);
-            if let Some(change) = page.iter().rev().find(in_force) {
-                self.state = LightState::begin(number, hash, named(&header), &change.next_validators)?;
-                self.header = header;
-                return Ok(());
-            }
-            let Some(last) = page.last() else { break };
-            from = decode_header(&last.block.header)?.number.saturating_add(1);
-        }
-        Err(refuse(format!("the node does not show the validators that block {number} names")))
-    }
-
-    /// Takes one step: a block decided by the present set that names another.
-    fn change(&mut self, change: &ValidatorChange) -> Result<(), NodeError> {
-        self.advance(&change.block, Some(change.next_validators.clone()))?;
-        self.changes = self.changes.saturating_add(1);
-        Ok(())
-    }
-
-    /// Takes the head. `false`: it names another set, so that there is a step before it.
-    fn finish(&mut self, head: &CertifiedHeader) -> Result<bool, NodeError> {
-        if keccak256(&head.header) == self.state.block_hash {
-            return Ok(true);
-        }
-        if named(&decode_header(&head.header)?) != self.state.validators.hash() {
-            return Ok(false);
-        }
-        self.advance(head, None)?;
-        Ok(true)
-    }
-
-    fn advance(
-        &mut self,
-        block: &CertifiedHeader,
-        next_validators: Option<Vec<ValidatorConfig>>,
-    ) -> Result<(), NodeError> {
-        let header = decode_header(&block.header)?;
-        let Some(certificate) = &block.certificate else {
-            return Err(refuse(format!("the node has no certificate of block {}", header.number)));
-        };
-        let step = LightStep {
-            height: header.number,
-            block_hash: keccak256(&block.header),
-            extra_data: named(&header),
-            certificate: CommitCertificate::decode_exact(certificate)?,
-            next_validators,
-        };
-        self.state.advance(&step, &self.chain, &self.verifier)?;
-        self.header = header;
-        Ok(())
-    }
-
-    fn verified(self) -> VerifiedHead {
-        VerifiedHead { hash: self.state.block_hash, header: self.header, changes: self.changes }
-    }
+async fn changes_in(remote: &Remote, from: u64, to: u64) -> Result<Vec<ValidatorChange>, NodeError> {
+    remote.call("pervade_getValidatorChanges", json!([U64::from(from), U64::from(to)])).await
 }
 
-/// Hash of the set that decides the next block; zero, which is no set's, where the header has none.
-fn named(header: &Header) -> B256 {
-    B256::try_from(&header.extra_data[..]).unwrap_or_default()
+fn number_of(block: &CertifiedHeader) -> Result<u64, NodeError> {
+    let header = alloy_rlp::decode_exact::<Header>(&block.header);
+    header.map(|header| header.number).map_err(|_| refuse("a header of the node is not one"))
 }
 
-fn decode_header(mut bytes: &[u8]) -> Result<Header, NodeError> {
-    match Header::decode(&mut bytes) {
-        Ok(header) if bytes.is_empty() => Ok(header),
-        _ => Err(refuse("a header of the node is not one")),
-    }
+fn unproved(error: ProofError) -> NodeError {
+    refuse(error.to_string())
 }
 
 fn refuse(reason: impl Into<String>) -> NodeError {
