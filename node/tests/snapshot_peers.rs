@@ -4,7 +4,7 @@ mod network;
 
 use network::{
     files::{Record, assert_whole, forge_certificate, records, snapshot_of, written},
-    voted::{CHANGES, Voted, certificate, genesis_json, nobody, propose, voted, walk, with_calldata},
+    voted::{CHANGES, Voted, certificate, genesis_json, nobody, propose, vote_for_key, voted, walk, with_calldata},
 };
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
@@ -192,8 +192,12 @@ impl Newcomer {
 
     /// Begins with the newest state of a chain, from a file.
     fn import(&self, voted: &Voted) -> Ledger {
-        let (file, genesis) = (snapshot_of(voted, 1), self.dir.path().join("genesis.json"));
-        let reader = SnapshotReader::begin(&file[..], "file", &voted.spec.genesis_hash()).unwrap();
+        self.import_file(voted, &snapshot_of(voted, 1))
+    }
+
+    fn import_file(&self, voted: &Voted, file: &[u8]) -> Ledger {
+        let genesis = self.dir.path().join("genesis.json");
+        let reader = SnapshotReader::begin(file, "file", &voted.spec.genesis_hash()).unwrap();
         let destination =
             Destination { datadir: &self.datadir, chain: Some(&genesis), options: &StorageOptions::default() };
         import(&voted.spec, destination, reader, &Shutdown::default()).unwrap();
@@ -425,4 +429,27 @@ async fn a_backfill_takes_no_forged_header_transaction_receipt_or_certificate() 
     newcomer.backfill(&ledger, &[&liar.address, &honest.address], 0, &Shutdown::default()).await;
     assert_eq!(ledger.storage().block(2).unwrap(), Some(block));
     assert_eq!(ledger.storage().certificate(2).unwrap(), Some(good));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backfill_brings_the_changes_of_the_validators_that_a_snapshot_has_left_out() {
+    let mut voted = voted();
+    // The key before the last decides blocks 24 and 25, then the last one is back.
+    for number in 22..=27 {
+        let votes = match number {
+            22 => vote_for_key(CHANGES, CHANGES - 1, 1),
+            24 => vote_for_key(CHANGES + 1, CHANGES, 1),
+            _ => Vec::new(),
+        };
+        let block = propose(&mut voted.cluster, votes);
+        let proof = certificate(&voted.spec, number, block.hash, CHANGES - u8::from(matches!(number, 24 | 25)));
+        voted.cluster.decide(block.hash, &block.bytes, proof, &nobody).unwrap();
+    }
+    let (mut records, changes) = (records(&voted, &snapshot_of(&voted, 1)), usize::from(CHANGES));
+    assert!(records.drain(changes..changes + 2).all(|(kind, _)| kind == RecordKind::Change));
+    let (newcomer, giver) = (Newcomer::new(), Giver::start(&voted, None, honestly()).await);
+    let ledger = newcomer.import_file(&voted, &written(&voted, 27, &records));
+    newcomer.backfill(&ledger, &[&giver.address], 0, &Shutdown::default()).await;
+    assert_eq!(walk(&voted.spec, ledger.storage()), changes + 2);
+    assert_whole(&ledger);
 }

@@ -13,8 +13,8 @@ use alloy_primitives::Bytes;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Adds the ancestors of [`Self::first_block`], newest first, with their certificates and indices. Durable when this returns.
-    /// The caller has checked bodies, receipts and certificates against the headers.
+    /// Adds the ancestors of [`Self::first_block`], newest first, with their certificates, changes of the validators and indices. Durable
+    /// when this returns. The caller has checked bodies, receipts and certificates against the headers.
     ///
     /// # Errors
     /// [`StorageError::Inconsistent`]: they are not the missing ancestors, or old blocks are being pruned; nothing was written.
@@ -34,7 +34,7 @@ impl Storage {
                 return Err(StorageError::Inconsistent { number, reason });
             }
             put_block(&mut batch, executed)?;
-            put_seal(&mut batch, number, Some(certificate), None)?;
+            put_seal(&mut batch, number, Some(certificate), executed.next_validators.as_ref())?;
             (first, parent) = (number, executed.block.header().parent_hash);
         }
         batch.put(Column::Meta, meta::FIRST_BLOCK, &block_key(first))?;

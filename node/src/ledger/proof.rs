@@ -2,10 +2,10 @@
 use super::validators;
 use crate::{NodeError, dev};
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ValidatorConfig};
 use pervade_consensus::{ChainIdentity, CommitCertificate, Secp256k1Verifier, ValidatorSet, Verifier};
 use pervade_light::LightError;
-use pervade_storage::Storage;
+use pervade_storage::{Storage, StorageError};
 use rayon::prelude::*;
 use std::sync::Arc;
 
@@ -45,13 +45,25 @@ impl Certificates {
     /// # Errors
     /// [`NodeError::Unproved`] with what does not hold; the set cannot be read.
     pub fn check(&mut self, number: u64, hash: B256, certificate: &Bytes) -> Result<(), NodeError> {
-        let unproved = |error: LightError| NodeError::Unproved { number, hash, reason: error.to_string() };
-        let certificate = CommitCertificate::decode_exact(certificate).map_err(unproved)?;
         let parent = number.saturating_sub(1);
         let named = self.storage.header(parent)?.map(|header| header.extra_data).unwrap_or_default();
-        let deciders = match self.deciders.take().filter(|set| set.hash()[..] == named[..]) {
+        self.check_by(number, hash, certificate, &named, |own| validators(&own.spec, &own.storage, number))
+    }
+
+    /// [`Self::check`] against a set with this hash, whose members are read unless it was the last one.
+    pub(crate) fn check_by(
+        &mut self,
+        number: u64,
+        hash: B256,
+        certificate: &Bytes,
+        set_hash: &[u8],
+        members: impl FnOnce(&Self) -> Result<Vec<ValidatorConfig>, StorageError>,
+    ) -> Result<(), NodeError> {
+        let unproved = |error: LightError| NodeError::Unproved { number, hash, reason: error.to_string() };
+        let certificate = CommitCertificate::decode_exact(certificate).map_err(unproved)?;
+        let deciders = match self.deciders.take().filter(|set| set.hash()[..] == *set_hash) {
             Some(deciders) => deciders,
-            None => ValidatorSet::new(&validators(&self.spec, &self.storage, number)?).map_err(unproved)?,
+            None => ValidatorSet::new(&members(self)?).map_err(unproved)?,
         };
         let chain = ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() };
         let checked = certificate.verify_block(number, hash, &chain, &deciders, &*self.verifier);

@@ -16,6 +16,8 @@ use crate::{
     ledger::{Certificates, Ledger},
     shutdown::Shutdown,
 };
+use pervade_chainspec::{encode_validator_set, validator_set_hash};
+use pervade_evm_ext::governance::validator_set;
 use pervade_p2p::{NetworkHandle, Offence, PeerId, Protocol};
 use pervade_storage::StorageError;
 use std::{
@@ -189,15 +191,19 @@ impl Backfill {
         let (spec, storage) = (self.ledger.spec(), self.ledger.storage());
         let number = storage.first_block();
         let hash = storage.header(number)?.ok_or(StorageError::UnknownBlock { number })?.parent_hash;
-        let blocks = segment::verify(spec, segment, hash, self.oldest).map_err(Failure::Forged)?;
+        let mut blocks = segment::verify(spec, segment, hash, self.oldest).map_err(Failure::Forged)?;
         let mut certificates = Certificates::new(spec.clone(), storage.clone());
-        for (executed, certificate) in &blocks {
-            match certificates.check(executed.block.number(), executed.block.hash, certificate) {
-                // No ban: the old sets come from the snapshot, which can leave out a change that a later one undid.
-                Err(error @ NodeError::Unproved { .. }) => {
-                    tracing::warn!(%peer, %error, "the certificate of an old block is refused");
-                    return Err(Failure::Unusable(error.to_string()));
-                }
+        // The state has every set. A snapshot's list of changes can lack one that a later one undid: it is completed here.
+        let state = storage.latest_view();
+        for (executed, certificate) in &mut blocks {
+            let number = executed.block.number();
+            let deciders = validator_set(spec, &state, number)?;
+            let set_hash = validator_set_hash(&deciders);
+            if executed.block.header().extra_data[..] != set_hash[..] {
+                executed.next_validators = Some(encode_validator_set(&validator_set(spec, &state, number + 1)?).into());
+            }
+            match certificates.check_by(number, executed.block.hash, certificate, &set_hash[..], |_| Ok(deciders)) {
+                Err(error @ NodeError::Unproved { .. }) => return Err(Failure::Forged(error.to_string())),
                 checked => checked.map_err(Failure::Own)?,
             }
         }

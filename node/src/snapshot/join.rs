@@ -157,7 +157,9 @@ impl SnapshotJoin {
     }
 
     async fn take_best(&mut self, least: u64, patience: Option<Duration>) -> Result<Option<u64>, NodeError> {
-        let (started, mut offered, mut told, mut has_settled) = (Instant::now(), Instant::now(), Instant::now(), false);
+        let (started, mut offered, mut told) = (Instant::now(), Instant::now(), Instant::now());
+        // Who goes on with a snapshot has nothing to choose.
+        let mut has_settled = self.begun.is_some();
         loop {
             let begun = self.begun.filter(|(_, at)| at.elapsed() < LOYALTY_TIME).map(|(hash, _)| hash);
             let is_making = self.sources.are_most_making();

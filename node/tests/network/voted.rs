@@ -71,12 +71,16 @@ pub fn open(spec: &Arc<ChainSpec>, dir: &Path) -> Ledger {
 
 /// The only validator's key is another one: its account votes for it, then the key for itself.
 fn replace_key(change: u8) -> Vec<ProposalTransaction> {
-    let with = change + 1;
+    vote_for_key(change, change + 1, 0)
+}
+
+/// The votes of so many changes before, for a key that has voted `nonce` times.
+pub fn vote_for_key(change: u8, with: u8, nonce: u64) -> Vec<ProposalTransaction> {
     let arguments = (account().address(), compressed_public_key(&key(with)), 1u64).abi_encode_params();
     let action = IGovernance::Action::SetValidator;
     let call = IGovernance::proposeCall { action, arguments: arguments.into(), expiry: 5_000 };
-    let accept = IGovernance::voteCall { proposalId: U256::from(with), support: true };
-    vec![govern(&account(), change.into(), call.abi_encode()), govern(&key(with), 0, accept.abi_encode())]
+    let accept = IGovernance::voteCall { proposalId: U256::from(change + 1), support: true };
+    vec![govern(&account(), change.into(), call.abi_encode()), govern(&key(with), nonce, accept.abi_encode())]
 }
 
 fn register_thing() -> ProposalTransaction {
