@@ -1,6 +1,6 @@
 //! Tells `pervade --version` which commit and target a binary is of. Development builds name no commit: they would be
-//! compiled anew after each.
-use std::{env, path::Path, process::Command};
+//! compiled anew after each. Lets the linker make a release smaller where it can.
+use std::{env, fs, path::Path, process::Command};
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -13,6 +13,26 @@ fn main() {
         None => "development build".into(),
     };
     println!("cargo::rustc-env=PERVADE_VERSION={} ({built_from}, {target})", env!("CARGO_PKG_VERSION"));
+    if release && env::var("HOST").is_ok_and(|host| host == target) {
+        // Relocations as bitmaps need glibc 2.36, and folding equal functions needs lld.
+        for option in ["-Wl,-z,pack-relative-relocs", "-Wl,--icf=all"] {
+            if is_linked_and_runs(option).unwrap_or(false) {
+                println!("cargo::rustc-link-arg-bins={option}");
+            }
+        }
+    }
+}
+
+/// Whether an empty program that is linked with this option runs here.
+fn is_linked_and_runs(option: &str) -> Option<bool> {
+    let program = Path::new(&env::var_os("OUT_DIR")?).join("trial");
+    let source = program.with_extension("rs");
+    fs::write(&source, "fn main() {}").ok()?;
+    let mut rustc = Command::new(env::var_os("RUSTC")?);
+    rustc.args(env::var("CARGO_ENCODED_RUSTFLAGS").ok()?.split('\x1f').filter(|flag| !flag.is_empty()));
+    rustc.args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
+    let linked = rustc.arg(&source).arg(format!("-Clink-arg={option}")).arg("-o").arg(&program).output().ok()?;
+    Some(linked.status.success() && Command::new(program).output().ok()?.status.success())
 }
 
 /// The commit that is checked out; `None` outside of a clone, or without git.
