@@ -22,6 +22,8 @@ pub(crate) struct MemberStatus {
     signed_blocks: u64,
     /// and how many these are: since the set changed last, 32 at most.
     last_blocks: u64,
+    /// The newest of them that it signed or proposed; 0: none.
+    last_seen_block: u64,
     /// Turns without a proposal that this node noticed since it started.
     missed_turns: u64,
 }
@@ -39,6 +41,8 @@ pub(crate) fn members(
     let changed = api.storage().last_validator_change(head)?.map_or(0, |change| change.number);
     let first = changed.saturating_add(1).max(head.saturating_add(1).saturating_sub(SIGNED_BLOCKS_MAX));
     let (mut signed, mut last_blocks) = (BTreeMap::<Address, u64>::new(), 0u64);
+    // By consensus address, and by account.
+    let (mut signed_at, mut proposed_at) = (BTreeMap::new(), BTreeMap::new());
     for number in first..=head {
         let certificate = api.storage().certificate(number)?;
         // Blocks of a development node, and imported ones, have none.
@@ -46,7 +50,9 @@ pub(crate) fn members(
         last_blocks += 1;
         for signature in certificate.signatures {
             *signed.entry(signature.address).or_default() += 1;
+            signed_at.insert(signature.address, number);
         }
+        proposed_at.extend(api.storage().header(number)?.map(|header| (header.beneficiary, number)));
     }
     let missed = |address: Address| -> u64 {
         let proposers = cluster.iter().flat_map(|cluster| &cluster.proposers);
@@ -61,6 +67,11 @@ pub(crate) fn members(
             power: validator.power,
             signed_blocks: signed.get(&address).copied().unwrap_or_default(),
             last_blocks,
+            last_seen_block: signed_at
+                .get(&address)
+                .max(proposed_at.get(&validator.account))
+                .copied()
+                .unwrap_or_default(),
             missed_turns: missed(address),
         }
     };

@@ -95,7 +95,9 @@ impl Change {
     pub(super) fn words(&self, now_s: u64) -> String {
         match self {
             Self::Validator { account, power: 0, .. } => format!("{account} no longer validates"),
-            Self::Validator { account, power, .. } => format!("{account} validates, with power {power}"),
+            Self::Validator { account, public_key, power } => {
+                format!("{account} validates, with power {power} and the key {public_key}")
+            }
             Self::Gateway { account, serves: true } => format!("{account} becomes a gateway of the chain"),
             Self::Gateway { account, serves: false } => format!("{account} is no longer a gateway of the chain"),
             Self::Parameter { name, value } => match (Unit::of(name), u64::try_from(*value)) {
@@ -124,7 +126,10 @@ mod tests {
         let one = Address::repeat_byte(1);
         let key = Bytes::from(vec![2; 33]);
         for (change, words) in [
-            (Change::Validator { account: one, public_key: key.clone(), power: 3 }, "validates, with power 3"),
+            (
+                Change::Validator { account: one, public_key: key.clone(), power: 3 },
+                "validates, with power 3 and the key 0x0202",
+            ),
             (Change::Validator { account: one, public_key: key, power: 0 }, "no longer validates"),
             (Change::Gateway { account: one, serves: true }, "becomes a gateway"),
             (

@@ -4,9 +4,13 @@ use crate::{NodeError, remote::Remote};
 use alloy_primitives::Address;
 use serde::Deserialize;
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 /// In so few blocks a validator may be missing though it is there: a certificate closes with more than two thirds.
 const BLOCKS_MIN: u64 = 8;
+/// Longest wait for a sign of life: six empty blocks, as they come by default.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
 
 /// A validator, and how many of the last blocks it signed.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -16,6 +20,19 @@ struct Member {
     power: u64,
     signed_blocks: u64,
     last_blocks: u64,
+    #[serde(default)]
+    last_seen_block: u64,
+}
+
+impl Member {
+    /// It has taken part in this block or a later one, or nothing is known of anybody.
+    fn is_seen_since(&self, block: u64) -> bool {
+        self.last_blocks == 0 || self.last_seen_block >= block
+    }
+
+    fn is_long_gone(&self) -> bool {
+        self.signed_blocks == 0 && self.last_seen_block == 0 && self.last_blocks >= BLOCKS_MIN
+    }
 }
 
 #[derive(Deserialize)]
@@ -24,7 +41,8 @@ struct Status {
     members: Vec<Member>,
 }
 
-/// Refuses a change after which those who sign now would have two thirds of the power or less.
+/// Refuses a change after which those who sign now would have two thirds of the power or less. A signature of some blocks ago does not
+/// show that: whoever is needed and is not in the newest block is waited for.
 ///
 /// # Errors
 /// Who is missing, and what to do.
@@ -32,23 +50,33 @@ pub(super) async fn ensure_decides(node: &Remote, change: &Change) -> Result<(),
     if !matches!(change, Change::Validator { .. }) {
         return Ok(());
     }
-    let status: Status = node.call("pervade_nodeStatus", json!([])).await?;
-    match objection(&status.members, change) {
-        Some(reason) => Err(NodeError::Setting { setting: "force", reason }),
-        None => Ok(()),
+    let (begun, mut head) = (Instant::now(), None);
+    loop {
+        let Status { members } = node.call("pervade_nodeStatus", json!([])).await?;
+        let is_first = head.is_none();
+        let head = *head.get_or_insert(members.iter().map(|member| member.last_seen_block).max().unwrap_or_default());
+        let Some(reason) = objection(&members, change, |member| member.is_seen_since(head)) else { return Ok(()) };
+        let settled = objection(&members, change, |member| !member.is_long_gone());
+        if let Some(reason) = settled.or((begun.elapsed() > WAIT_MAX).then_some(reason)) {
+            return Err(NodeError::Setting { setting: "force", reason });
+        }
+        if is_first {
+            eprintln!("waiting until the validators that are needed after this change have signed a block");
+        }
+        tokio::time::sleep(POLL).await;
     }
 }
 
-fn objection(members: &[Member], change: &Change) -> Option<String> {
+fn objection(members: &[Member], change: &Change, is_there: impl Fn(&Member) -> bool) -> Option<String> {
     let Change::Validator { account, power, .. } = change else { return None };
-    let is_there = |member: &Member| member.signed_blocks > 0 || member.last_blocks < BLOCKS_MIN;
     let others = || members.iter().filter(|member| member.account != *account);
     // A new key has shown that it is there when it counts.
-    let has_come = members.iter().find(|member| member.account == *account).is_none_or(is_there);
+    let has_come = members.iter().find(|member| member.account == *account).is_none_or(&is_there);
     let all = others().map(|member| member.power).fold(*power, u64::saturating_add);
     let there = others().filter(|member| is_there(member)).map(|member| member.power);
     let there = there.fold(if has_come { *power } else { 0 }, u64::saturating_add);
-    if u128::from(there) * 3 > u128::from(all) * 2 {
+    // The chain itself refuses to remove the last one.
+    if all == 0 || u128::from(there) * 3 > u128::from(all) * 2 {
         return None;
     }
     let gone = members.iter().filter(|member| !is_there(member) && (member.account != *account || *power > 0));
@@ -66,7 +94,21 @@ mod tests {
     use alloy_primitives::Bytes;
 
     fn member(number: u8, signed_blocks: u64) -> Member {
-        Member { account: Address::repeat_byte(number), power: 1, signed_blocks, last_blocks: 32 }
+        let last_seen_block = signed_blocks;
+        Member { account: Address::repeat_byte(number), power: 1, signed_blocks, last_blocks: 32, last_seen_block }
+    }
+
+    fn objection(members: &[Member], change: &Change) -> Option<String> {
+        super::objection(members, change, |member| !member.is_long_gone())
+    }
+
+    #[test]
+    fn who_signed_until_a_moment_ago_is_waited_for() {
+        let members = [member(1, 32), member(2, 32), member(3, 32), member(4, 31)];
+        let now = |change| super::objection(&members, &change, |member| member.is_seen_since(32));
+        assert_eq!(objection(&members, &change(3, 0)), None);
+        assert!(now(change(3, 0)).unwrap().contains(&members[3].account.to_string()));
+        assert_eq!((now(change(4, 0)), now(change(5, 1))), (None, None));
     }
 
     fn change(number: u8, power: u64) -> Change {
