@@ -46,7 +46,11 @@ impl<N: Node> Chain<N> {
     /// The node does not know the block, or shows another one.
     pub async fn begin(node: N, identity: ChainIdentity, trusted: B256) -> Result<Self, ClientError> {
         let block = json!({ "blockHash": trusted });
-        let shown: CertifiedHeader = ask(&node, "pervade_getCommitCertificate", vec![block]).await?;
+        let mut shown = ask::<CertifiedHeader>(&node, "pervade_getCommitCertificate", vec![block]).await;
+        if let Err(ClientError::Refused { message, .. }) = &mut shown {
+            message.push_str(": ask a node of this chain that has the trusted block, or trust a newer one");
+        }
+        let shown = shown?;
         if keccak256(&shown.header) != trusted {
             return Err(ProofError::Malformed { what: "the header of the trusted block" }.into());
         }

@@ -26,6 +26,9 @@ pub struct NewArgs {
     /// Genesis file of the chain: what the device trusts
     #[arg(long, value_name = "FILE")]
     pub from_genesis: PathBuf,
+    /// Hash of a later block of that chain to trust instead: older validators' keys then cannot deceive it. Nodes must have that block
+    #[arg(long, value_name = "HASH")]
+    pub checkpoint: Option<B256>,
     /// Kind of its key
     #[arg(long, value_enum, default_value_t = KeyKind::Ed25519)]
     pub key: KeyKind,
@@ -52,7 +55,7 @@ pub(super) struct DeviceFile {
     key: B256,
     chain_id: u64,
     genesis_hash: B256,
-    /// Hash of the block that it trusts: the genesis block, until somebody writes a newer one here.
+    /// Hash of the block that it trusts: the genesis block, or a checkpoint.
     pub(super) trusted: B256,
 }
 
@@ -134,7 +137,7 @@ pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
         key: secret,
         chain_id: spec.chain_id(),
         genesis_hash: spec.genesis_hash(),
-        trusted: spec.genesis_hash(),
+        trusted: args.checkpoint.unwrap_or(spec.genesis_hash()),
     };
     let json = serde_json::to_string_pretty(&file).unwrap_or_default();
     // Never over another device's key.

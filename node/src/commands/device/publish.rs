@@ -26,7 +26,7 @@ pub struct PublishArgs {
     #[command(flatten)]
     pub device: DeviceArgs,
     /// The payload's text; without it only what waits in the outbox is brought
-    #[arg(value_name = "PAYLOAD")]
+    #[arg(value_name = "PAYLOAD", allow_negative_numbers = true)]
     pub payload: Option<String>,
     /// Mapping that reads it
     #[arg(long, value_name = "ID", default_value_t = B256::ZERO)]
@@ -58,18 +58,28 @@ fn tell(delivery: &Delivery) -> bool {
     delivery.outcome == Outcome::Succeeded
 }
 
+/// A number that no message of this device has had: by the time if the outbox is a new one, by its count of entries within a millisecond.
+fn sequence(now_ms: u64, entries: u64) -> u64 {
+    now_ms << 8 | entries & 0xff
+}
+
 pub(super) fn run(args: &PublishArgs) -> Result<(), NodeError> {
     let file = super::DeviceFile::read(&args.device.device)?;
     let path = outbox_file(&args.device.device);
     if let Some(payload) = &args.payload {
-        // A number that no message of this device has had, unless it speaks twice in a millisecond.
+        let outbox = open_outbox(&path, FILE_TIME_MAX)?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis());
         let now_ms = u64::try_from(now_ms).unwrap_or(u64::MAX);
-        let place = (args.generation, now_ms);
+        let sequence = sequence(now_ms, outbox.count()?);
         let format = if args.cose { SignatureFormat::Cose } else { SignatureFormat::Raw };
-        let message = file.device()?.with_format(format).message(place, now_ms, args.mapping, payload.as_bytes())?;
-        open_outbox(&path, FILE_TIME_MAX)?.put_message(&message)?;
-        println!("kept      message {now_ms}");
+        let device = file.device()?.with_format(format);
+        outbox.put_message(&device.message(
+            (args.generation, sequence),
+            now_ms,
+            args.mapping,
+            payload.as_bytes(),
+        )?)?;
+        println!("kept      message {sequence}");
     }
     let payer = args.payer.open(file.chain().chain_id)?;
     let (_, mut chain) = args.device.open()?;

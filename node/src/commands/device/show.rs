@@ -67,7 +67,10 @@ pub(super) fn run(command: &VerifyCommand) -> Result<(), NodeError> {
             None => println!("value      none: there is no such row"),
         },
         VerifyCommand::Receipt { transaction, .. } => match chain.receipt(*transaction)? {
-            None => return Err(NodeError::Chain { reason: format!("the node knows no transaction {transaction}") }),
+            None => {
+                let reason = format!("it knows no transaction {transaction}");
+                return Err(NodeError::Remote { url: device.rpc.clone(), reason });
+            }
             Some(receipt) => {
                 println!("succeeded  {}", receipt.succeeded);
                 for log in receipt.logs {
