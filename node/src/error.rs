@@ -30,6 +30,14 @@ pub enum NodeError {
         /// What is wrong and what to do.
         reason: String,
     },
+    /// An argument without a flag cannot be used.
+    #[error("{name}: {reason}")]
+    Argument {
+        /// As the command's help calls it.
+        name: &'static str,
+        /// What is wrong and what to do.
+        reason: String,
+    },
     /// The chain's genesis is refused.
     #[error(transparent)]
     ChainSpec(#[from] ChainSpecError),

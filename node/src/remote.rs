@@ -6,6 +6,7 @@ use jsonrpsee::{
     core::{ClientError, client::ClientT, http_helpers::HttpError, traits::ToRpcParams},
     http_client::{HttpClient, transport},
 };
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IGovernance, IThings};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
@@ -18,12 +19,17 @@ const ANSWER_BYTES_MAX: u32 = 64 << 20;
 /// jsonrpsee has one time limit for all calls. Each call here has its own, which is shorter.
 const CLIENT_TIME_MAX: Duration = Duration::from_secs(3_600);
 
-/// What a function of a precompile says that refuses, if these bytes are it.
-fn custom_error(output: &[u8]) -> Option<String> {
-    if let Ok(refusal) = IGovernance::IGovernanceErrors::abi_decode(output) {
+/// What a function of a precompile says that refuses, if these bytes are it. Errors of different precompiles share names.
+fn custom_error(output: &[u8], is_of_things: bool) -> Option<String> {
+    if !is_of_things && let Ok(refusal) = IGovernance::IGovernanceErrors::abi_decode(output) {
         return Some(vote_refusal(refusal));
     }
-    IThings::IThingsErrors::abi_decode(output).ok().map(|error| format!("{error:?}"))
+    Some(match IThings::IThingsErrors::abi_decode(output).ok()? {
+        IThings::IThingsErrors::NotAuthorized(IThings::NotAuthorized { caller }) => {
+            format!("{caller} may not do this: `pervade thing show` names the owner, whose keystore --key takes")
+        }
+        error => format!("{error:?}"),
+    })
 }
 
 /// Why Governance refuses, for people.
@@ -135,20 +141,24 @@ pub(crate) async fn request<T: DeserializeOwned>(
     params: Value,
     time_max: Duration,
 ) -> Result<T, String> {
+    let is_of_things = params[0]["to"] == json!(THINGS_ADDRESS);
     // As a `Value` and boxed: jsonrpsee's future is large, and would be compiled for each result type.
     let answer = tokio::time::timeout(time_max, Box::pin(client.request::<Value, _>(method, Params(params)))).await;
     let answer = answer.map_err(|_| format!("{method}: no answer within {} s", time_max.as_secs_f32()))?;
-    let result = answer.map_err(|error| why(method, &error))?;
+    let result = answer.map_err(|error| why(method, &error, is_of_things))?;
     serde_json::from_value(result).map_err(|error| format!("{method}: unexpected answer: {error}"))
 }
 
 /// Why a request failed.
-fn why(method: &str, error: &ClientError) -> String {
+fn why(method: &str, error: &ClientError, is_of_things: bool) -> String {
     use transport::Error::{Http, Rejected};
     let reason = match error {
         ClientError::Call(error) => {
             let data = error.data().and_then(|data| serde_json::from_str::<Bytes>(data.get()).ok());
-            let why = data.and_then(|data| custom_error(&data)).map(|why| format!(": {why}")).unwrap_or_default();
+            let why = data
+                .and_then(|data| custom_error(&data, is_of_things))
+                .map(|why| format!(": {why}"))
+                .unwrap_or_default();
             format!("{}{why}", error.message())
         }
         ClientError::Transport(error) => match error.downcast_ref() {
@@ -161,7 +171,7 @@ fn why(method: &str, error: &ClientError) -> String {
             Some(Rejected { status_code }) => format!("HTTP status {status_code}"),
             _ => return root_cause(error.as_ref()),
         },
-        ClientError::RestartNeeded(error) => return why(method, error),
+        ClientError::RestartNeeded(error) => return why(method, error, is_of_things),
         error => format!("unexpected answer: {error}"),
     };
     format!("{method}: {reason}")
@@ -241,12 +251,13 @@ mod tests {
         let caller = Address::repeat_byte(7);
         let refusal = IGovernance::NotAuthorized { caller }.abi_encode();
         assert_eq!(
-            custom_error(&refusal).unwrap(),
+            custom_error(&refusal, false).unwrap(),
             format!("{caller} is no validator's account, and only those vote: `pervade governance show` lists them")
         );
+        assert!(custom_error(&refusal, true).unwrap().contains("names the owner"));
         let status = IGovernance::ProposalStatus::Expired;
         let refusal = IGovernance::WrongStatus { status }.abi_encode();
-        assert!(custom_error(&refusal).unwrap().ends_with("the proposal is expired"));
-        assert_eq!(custom_error(&[1]), None);
+        assert!(custom_error(&refusal, false).unwrap().ends_with("the proposal is expired"));
+        assert_eq!(custom_error(&[1], false), None);
     }
 }

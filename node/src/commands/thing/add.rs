@@ -37,9 +37,10 @@ pub struct AddArgs {
     /// Model of the mapping (JSON; without it: model.json beside the mapping)
     #[arg(long, value_name = "FILE", requires = "mapping")]
     pub model: Option<PathBuf>,
-    /// Name of the property that a topic or queue tells
-    #[arg(long, value_name = "NAME", default_value = "state")]
-    pub property: String,
+    /// Name of the property that a topic or queue tells (without it: state). With --description: a property or event that the mapping
+    /// reads; may be given several times
+    #[arg(long = "property", value_name = "NAME")]
+    pub properties: Vec<String>,
     /// The broker wants the user and password that its gateway's operator has configured
     #[arg(long)]
     pub login: bool,
@@ -73,8 +74,8 @@ pub enum Voucher {
 pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
     if names::is_fleet(&args.id) || args.mqtt.as_ref().is_some_and(|url| url.contains(['+', '#']) || url.contains("{{"))
     {
-        let reason = "has one id and one topic; placeholders and wildcards are for `pervade fleet add`".into();
-        return Err(NodeError::Setting { setting: "thing", reason });
+        let reason = "a thing has one id and one topic; placeholders and wildcards are for `pervade fleet add`".into();
+        return Err(NodeError::Argument { name: "ID", reason });
     }
     let (account, thing) = describe_and_register(args).await?;
     connect(&account, thing, args).await?;
@@ -84,6 +85,8 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
 
 /// Defines the mapping, and registers a thing or a fleet. Answers with its owner and its name.
 pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B256), NodeError> {
+    // What is wrong with it is told before anything is sent.
+    describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
     let account = Account::open(&args.account).await?;
     say("account", &account.address().to_string());
     let mapping = match &args.mapping {
@@ -121,10 +124,19 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
 fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> {
     if let Some(file) = &args.description {
         let text = std::fs::read(file).map_err(NodeError::file("read", file))?;
-        return description::of_file(file, &text, mapping);
+        return description::of_file(file, &text, mapping, &args.properties);
     }
-    let url = args.mqtt.as_ref().or(args.amqp.as_ref()).map(String::as_str).unwrap_or_default();
-    let source = Source { url, property: &args.property, has_login: args.login, cipher: args.cipher.as_deref() };
+    let (scheme, url) = match &args.mqtt {
+        Some(url) => ("mqtt", url.as_str()),
+        None => ("amqp", args.amqp.as_deref().unwrap_or_default()),
+    };
+    description::check_address(scheme, url)?;
+    let property = match args.properties.as_slice() {
+        [] => "state",
+        [one] => one,
+        _ => return Err(NodeError::Setting { setting: "property", reason: "a topic or queue tells one".into() }),
+    };
+    let source = Source { url, property, has_login: args.login, cipher: args.cipher.as_deref() };
     Ok(description::of_source(&args.id, &source, mapping))
 }
 

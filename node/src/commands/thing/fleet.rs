@@ -137,7 +137,8 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
     let refuse = |setting, reason: String| Err(NodeError::Setting { setting, reason });
     let of_id = fleet::variables(&args.id, "");
     if of_id.is_empty() {
-        return refuse("id", "needs a placeholder that tells the devices apart: 'urn:example:sensor:{{EUI}}'".into());
+        let reason = "needs a placeholder that tells the devices apart: 'urn:example:sensor:{{EUI}}'".into();
+        return Err(NodeError::Argument { name: "ID", reason });
     }
     if args.amqp.is_some() {
         return refuse("amqp", "is for single things: a fleet is followed over MQTT".into());
@@ -163,7 +164,7 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     }
     let mut checked = Vec::new();
     for device in devices {
-        let wrong = |reason| NodeError::Setting { setting: "device", reason: format!("{device:?}: {reason}") };
+        let wrong = |reason| NodeError::Argument { name: "DEVICE", reason: format!("{device:?}: {reason}") };
         if !device.keys().eq(&variables) || device.values().any(|value| value.starts_with(stem(&known.id))) {
             return Err(wrong(format!("write it as {}=VALUE", variables.join("=VALUE,"))));
         }
@@ -194,7 +195,6 @@ async fn show(args: &NameArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
     let name = show::show(args).await?;
     show_admission(&node, name).await?;
-    super::watch::troubles(&node, name).await?.news(&Default::default()).iter().for_each(|line| say("trouble", line));
     for device in names::registered(&node, "").await?.iter().filter(|thing| thing.fleet == Some(name)) {
         say("device", &format!("{}  {}", device.thing, device.id));
     }

@@ -72,7 +72,7 @@ pub(super) async fn find(node: &Remote, name: &str, own: Option<Address>) -> Res
     }
     let mut found = registered(node, name).await?;
     found.retain(|thing| thing.id == name);
-    let refuse = |reason| Err(NodeError::Setting { setting: "thing", reason });
+    let refuse = |reason| Err(NodeError::Argument { name: "THING", reason });
     match found.as_slice() {
         [] => refuse(format!("no thing {name} is registered: `pervade thing list` shows those that are")),
         [one] => Ok(one.thing),

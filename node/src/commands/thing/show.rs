@@ -1,5 +1,5 @@
 //! `pervade thing list` and `show`.
-use super::{NameArgs, Operation, names, node, say};
+use super::{NameArgs, Operation, names, node, say, watch};
 use crate::{NodeError, remote::Remote};
 use alloy_primitives::{Address, B256};
 use clap::Args;
@@ -55,6 +55,8 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
         let may: Vec<_> = all.iter().filter(|one| operations & one.bit() != 0).map(|one| format!("{one:?}")).collect();
         say("granted", &format!("{consumer} {}", may.join(", ").to_lowercase()));
     }
+    let troubles = watch::troubles(&node, thing.fleet.unwrap_or(name)).await?;
+    troubles.news(&Default::default()).iter().for_each(|line| say("trouble", line));
     Ok(name)
 }
 

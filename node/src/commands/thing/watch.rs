@@ -75,7 +75,8 @@ async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec
         lines.extend(page["observations"].as_array().into_iter().flatten().map(line));
         cursor = page["next"].clone();
         if cursor.is_null() {
-            lines.extend(refused::between(node, thing, (from, to)).await?);
+            let has_values = !lines.is_empty();
+            lines.extend(refused::between(node, thing, (from, to), has_values).await?);
             let topics = [IThings::PresenceChanged::SIGNATURE_HASH, thing];
             let filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "fromBlock": U64::from(from), "toBlock": U64::from(to) });
             for log in node.call::<Vec<names::Log>>("eth_getLogs", json!([filter])).await? {
