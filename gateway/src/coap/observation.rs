@@ -30,6 +30,8 @@ const RENEWAL_SECONDS_MAX: u32 = 60;
 const RENEWAL_SECONDS_MIN: u32 = 5;
 /// Time after which any notification is newer (RFC 7641, 3.4).
 const ORDER_LASTS: Duration = Duration::from_secs(128);
+/// A notification that says the same within this time, under no newer number, is a copy.
+const COPY_TIME: Duration = Duration::from_secs(1);
 /// Notifications whose repetitions are known (repetitions come within EXCHANGE_LIFETIME, but a thing has few on the way).
 const REMEMBERED_MAX: usize = 64;
 
@@ -192,6 +194,12 @@ impl Observation {
         let is_stale = self.last.is_some_and(|(last, when)| {
             !is_answer && when.elapsed() < ORDER_LASTS && !message::is_newer(last, sequence)
         });
+        // node-coap, and so node-wot, keeps an observer for each renewal and tells them all: those too many are ended.
+        let is_copy = self.last.is_some_and(|(_, when)| when.elapsed() < COPY_TIME)
+            && self.last_body.as_ref().is_some_and(|last| last.body == packet.payload);
+        if is_stale && is_copy {
+            return self.socket.reset(&packet).await;
+        }
         if is_stale && self.is_state {
             return self.acknowledge(&packet).await;
         }

@@ -22,6 +22,10 @@ pub(super) struct Socket {
     socket: UdpSocket,
     message_id: u16,
     buffer: Vec<u8>,
+    /// Of all requests: some servers join the blocks of a body by it.
+    token: [u8; TOKEN_BYTES],
+    /// Message id of the last response that came by itself. If it comes again, it is none to the next request.
+    answered: Option<u16>,
     /// The token of an observation: its notifications are nobody else's to answer.
     observed: Option<[u8; TOKEN_BYTES]>,
 }
@@ -31,12 +35,13 @@ impl Socket {
         let any = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
         let socket = UdpSocket::bind(any).await.map_err(unreachable)?;
         socket.connect(address).await.map_err(unreachable)?;
-        Ok(Self { socket, message_id: rand::rng().random(), buffer: vec![0; DATAGRAM_BYTES_MAX], observed: None })
+        let (message_id, token) = rand::rng().random();
+        Ok(Self { socket, message_id, buffer: vec![0; DATAGRAM_BYTES_MAX], token, answered: None, observed: None })
     }
 
     /// Sends a confirmable request and waits for its response, with the acknowledgement or after it.
     pub(super) async fn exchange(&mut self, request: Packet) -> Result<Packet, Failure> {
-        let token = rand::rng().random::<[u8; TOKEN_BYTES]>();
+        let token = self.token;
         let (id, bytes) = self.confirmable(request, token)?;
         let mut pause = first_pause();
         for _ in 0..=REPETITIONS_MAX {
@@ -108,8 +113,9 @@ impl Socket {
                 }
                 // The acknowledgement may be lost; the response stands for it.
                 MessageType::Confirmable | MessageType::NonConfirmable if is_response(&packet, token) => {
-                    self.acknowledge(&packet).await?;
-                    return Ok(Some(packet));
+                    if self.is_new_response(&packet).await? {
+                        return Ok(Some(packet));
+                    }
                 }
                 _ => self.reject(&packet).await?,
             }
@@ -122,11 +128,24 @@ impl Socket {
             let packet = self.next().await?;
             let kind = packet.header.get_type();
             if matches!(kind, MessageType::Confirmable | MessageType::NonConfirmable) && is_response(&packet, token) {
-                self.acknowledge(&packet).await?;
-                return Ok(packet);
+                if self.is_new_response(&packet).await? {
+                    return Ok(packet);
+                }
+            } else {
+                self.reject(&packet).await?;
             }
-            self.reject(&packet).await?;
         }
+    }
+
+    /// Acknowledges a response that came by itself; whether it came for the first time.
+    async fn is_new_response(&mut self, packet: &Packet) -> Result<bool, Failure> {
+        self.acknowledge(packet).await?;
+        Ok(self.answered.replace(packet.header.message_id) != Some(packet.header.message_id))
+    }
+
+    /// Ends the registration that a notification is of (RFC 7641, 3.6).
+    pub(super) async fn reset(&self, notification: &Packet) -> Result<(), Failure> {
+        self.reply(notification, MessageType::Reset).await
     }
 
     /// The next message; datagrams that are none are left out. May be cancelled.

@@ -110,9 +110,11 @@ async fn large_bodies_travel_in_blocks_both_ways() {
     let device = Device::new("/firmware").await;
     let data = "d".repeat(3_000);
     let serve = async {
-        let (mut received, mut number) = (Vec::new(), 0);
+        let (mut received, mut number, mut token) = (Vec::new(), 0, None);
         loop {
             let (request, from) = device.receive().await;
+            // node-coap and CoAPthon3 join blocks by their token.
+            assert_eq!(token.get_or_insert(request.get_token().to_vec()), request.get_token());
             received.extend_from_slice(&request.payload);
             let more = request.get_first_option(CoapOption::Block1).unwrap() == &block(number, true);
             let code = if more { ResponseType::Continue } else { ResponseType::Changed };
@@ -139,6 +141,25 @@ async fn large_bodies_travel_in_blocks_both_ways() {
     let (result, received) = tokio::join!(invoke(&device.gateway, &device.thing, &input), serve);
     assert_eq!(received, format!("\"{data}\""));
     assert_eq!(result.unwrap().body.len(), 1_027);
+}
+
+#[tokio::test]
+async fn a_response_that_comes_again_is_none_to_the_next_block() {
+    let device = Device::new("/firmware").await;
+    let serve = async {
+        let (first, from) = device.receive().await;
+        let mut more = answer(&first, MessageType::Confirmable, ResponseType::Continue, b"");
+        more.header.message_id = 7;
+        device.send(&more, from).await;
+        assert_acknowledged(&device, 7).await;
+        let (last, _) = device.receive().await;
+        device.send(&more, from).await;
+        assert_acknowledged(&device, 7).await;
+        device.send(&answer(&last, MessageType::Acknowledgement, ResponseType::Changed, b"done"), from).await;
+    };
+    let input = serde_json::json!({ "data": "d".repeat(1_500) }).to_string();
+    let (result, ()) = tokio::join!(invoke(&device.gateway, &device.thing, &input), serve);
+    assert_eq!(result.unwrap().body[..], *b"done");
 }
 
 #[tokio::test]
@@ -305,6 +326,24 @@ async fn a_notification_is_acknowledged_only_when_somebody_vouches_for_it() {
     assert_ne!(anew.get_token(), request.get_token());
     device.send(&notification(&anew, 0, 4, b"again"), from).await;
     assert_eq!(message(&mut events).await.body[..], *b"again");
+}
+
+#[tokio::test]
+async fn an_event_counts_once_where_each_renewal_has_made_another_observer() {
+    let device = Device::new("/t").await;
+    let mut events = follow(&device.gateway, &observable(&device)).await;
+    let (request, from) = device.receive().await;
+    device.send(&notification(&request, 0, 1, b""), from).await;
+    for (id, sequence) in [(31, 5), (32, 2), (33, 6)] {
+        device.send(&notification(&request, id, sequence, b"ring"), from).await;
+    }
+    let held = [message(&mut events).await, message(&mut events).await];
+    let (reset, _) = device.receive().await;
+    assert_eq!((reset.header.get_type(), reset.header.message_id), (MessageType::Reset, 32));
+    for (ring, id) in held.into_iter().zip([31, 33]) {
+        ring.receipt.accept();
+        assert_acknowledged(&device, id).await;
+    }
 }
 
 #[tokio::test]
