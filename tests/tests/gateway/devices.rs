@@ -170,6 +170,8 @@ async fn a_retained_value_counts_once_and_an_old_topic_no_more() -> eyre::Result
     retain(&plant, "old", r#"{"temperature": 1}"#);
     let thing = named(&plant.run(&format!("thing add urn:example:t --mqtt BROKER/old {JSON}"))?, "thing")?;
     until("the retained value", async || Ok(values(&plant, thing).await? == [1.0])).await?;
+    plant.say("old", r#"{"temperature": 1.5}"#).await?;
+    until("one that is not retained", async || Ok(values(&plant, thing).await? == [1.0, 1.5])).await?;
     plant.restart().await?;
     // What the broker queues comes before what it has retained; the second refusal after both.
     for messages in 1..=2 {
@@ -182,7 +184,7 @@ async fn a_retained_value_counts_once_and_an_old_topic_no_more() -> eyre::Result
     plant.say("old", r#"{"temperature": 3}"#).await?;
     plant.say("new", r#"{"temperature": 4}"#).await?;
     until("the last value", async || Ok(values(&plant, thing).await?.contains(&4.0))).await?;
-    assert_eq!(values(&plant, thing).await?, [1.0, 2.0, 4.0]);
+    assert_eq!(values(&plant, thing).await?, [1.0, 1.5, 2.0, 4.0]);
     Ok(())
 }
 
@@ -205,9 +207,14 @@ async fn watch_and_try_say_which_value_is_left_out_and_why() -> eyre::Result<()>
         Ok(tells(&fs::read_to_string(&file)?))
     })
     .await;
+    let nothing = until("a payload without values", async || {
+        plant.say("t/1", r#"{"temp": 3}"#).await?;
+        Ok(fs::read_to_string(&file)?.contains(r#"finds nothing in {"temp": 3}"#))
+    })
+    .await;
     watch.kill()?;
     watch.wait()?;
-    told
+    told.and(nothing)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -227,13 +227,20 @@ impl Session {
     /// Whether a block has a message that no thing signed. Where the node does not tell, it is taken for new.
     async fn is_vouched_for(&mut self, work: &Work, key: Key, doubt: Doubt) -> Result<bool, GatewayError> {
         let Some(message) = work.mailbox.message(key) else { return Ok(false) };
+        let said = (key.0, keccak256(&message.payload));
         if doubt == Doubt::Retained {
             match self.chain.compare(message.mappingId, key.0, &message.payload).await? {
                 Compared::Unreadable => {}
-                compared => return Ok(compared != Compared::New),
+                Compared::Same { .. } => return Ok(true),
+                // Later messages that were not retained have left it behind. A payload that came several times is a state that comes
+                // and goes, as that of a door.
+                Compared::New => {
+                    let range = (first_to_look_at(self.looked_at), self.looked_at);
+                    let logs = self.vouched(range, (said.0, Some(said.1)), None).await?;
+                    return Ok(logs.iter().filter(|log| has_counted(log)).count() == 1);
+                }
             }
         }
-        let said = (key.0, keccak256(&message.payload));
         let by_others = match doubt {
             Doubt::Away(since) => Some(since),
             // All gateways' words are looked through.
@@ -263,11 +270,9 @@ impl Session {
         let Some(last) = logs.last() else { return Ok(false) };
         match doubt {
             // Another gateway's word that did not count may be waiting for this one's.
-            Doubt::Retained | Doubt::Away(_) => Ok(logs.iter().any(|log| {
-                let counted =
-                    IThings::Vouched::abi_decode_data(&log.data).is_ok_and(|(by, _)| by != IThings::Voucher::None);
-                counted || log.topics.get(3) == Some(&own.into_word())
-            })),
+            Doubt::Retained | Doubt::Away(_) => {
+                Ok(logs.iter().any(|log| has_counted(log) || log.topics.get(3) == Some(&own.into_word())))
+            }
             Doubt::Sent => Ok(logs
                 .iter()
                 .any(|log| IThings::Vouched::abi_decode_data(&log.data).is_ok_and(|(_, number)| number == sequence))),
@@ -331,6 +336,11 @@ fn first_to_look_at(last: u64) -> u64 {
 /// Whether something was observed too far in the future to wait for it; `now` in Unix seconds.
 fn is_far_ahead(observed_at_ms: u64, now: u64) -> bool {
     observed_at_ms / 1_000 > now.saturating_add(FUTURE_MAX.as_secs())
+}
+
+/// Whether a gateway's word made its message count.
+fn has_counted(vouched: &Log) -> bool {
+    IThings::Vouched::abi_decode_data(&vouched.data).is_ok_and(|(by, _)| by != IThings::Voucher::None)
 }
 
 /// Where to begin instead if so many blocks are too many: with the last tenth of them. `None`: it was one.
