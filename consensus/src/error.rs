@@ -41,6 +41,14 @@ pub enum ConsensusError {
         /// Round signed last.
         signed_round: u32,
     },
+    /// The record was made anew, and does not know what was signed up to a height.
+    #[error("refused a signature at height {height}: the record is silent through height {through}")]
+    SilentThrough {
+        /// Height asked for.
+        height: u64,
+        /// The last height at which nothing is signed.
+        through: u64,
+    },
     /// Something was signed at this height that the asking node does not know of.
     #[error(
         "refused a signature at height {height}, round {round}: in round {signed_round} this key has signed for another node, or \

@@ -20,7 +20,7 @@ impl Machine {
     pub(super) fn on_unsigned(&mut self, round: u32, error: &ConsensusError) {
         let Some(number) = self.height.as_ref().map(|height| height.number) else { return };
         let reason = match error {
-            ConsensusError::SecondSignature { .. } => {
+            ConsensusError::SecondSignature { .. } | ConsensusError::SilentThrough { .. } => {
                 self.notice(Notice::SecondSignatureRefused { height: number, round });
                 SilenceReason::LogBehindRecord
             }

@@ -49,8 +49,8 @@ impl SigningGuard {
     /// Signs a statement. The state must be on disk before the signature leaves.
     ///
     /// # Errors
-    /// [`ConsensusError::SecondSignature`] unless its place is after the last one, or it is the last one again. Those of the
-    /// signer.
+    /// [`ConsensusError::SecondSignature`] unless its place is after the last one, or it is the last one again;
+    /// [`ConsensusError::SilentThrough`]. Those of the signer.
     pub fn sign(&mut self, statement: &Statement, chain: &ChainIdentity) -> Result<Signature, ConsensusError> {
         let digest = statement.digest(chain);
         let Some(place) = statement.place() else { return self.signer.sign(statement, digest, B256::ZERO) };
@@ -59,7 +59,10 @@ impl SigningGuard {
         if place == last && digest == self.state.digest {
             return Ok(self.state.signature);
         }
-        if place <= last || height <= self.state.silent_through {
+        if height <= self.state.silent_through {
+            return Err(ConsensusError::SilentThrough { height, through: self.state.silent_through });
+        }
+        if place <= last {
             let SigningState { height: signed_height, round: signed_round, .. } = self.state;
             return Err(ConsensusError::SecondSignature { height, round, signed_height, signed_round });
         }

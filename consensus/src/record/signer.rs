@@ -64,7 +64,8 @@ impl RecordingSigner {
     /// asking node had signed; zero if there is none.
     ///
     /// # Errors
-    /// [`ConsensusError::Malformed`], [`ConsensusError::SecondSignature`], [`ConsensusError::SignedUnknown`]: refused.
+    /// [`ConsensusError::Malformed`], [`ConsensusError::SecondSignature`], [`ConsensusError::SignedUnknown`],
+    /// [`ConsensusError::SilentThrough`]: refused.
     /// [`ConsensusError::File`]: the record cannot be written, and nothing is signed from then on.
     pub fn sign(&mut self, message: &[u8], last: B256) -> Result<Signature, ConsensusError> {
         let statement = Statement::parse(message, &self.chain)?;

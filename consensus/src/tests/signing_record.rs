@@ -152,7 +152,8 @@ fn the_same_request_gives_the_same_bytes_and_another_is_refused() {
 fn nothing_is_signed_up_to_the_height_that_the_record_forbids() {
     let mut guard = guard(SigningState { silent_through: 10, ..SigningState::default() });
     let block = B256::repeat_byte(1);
-    assert!(guard.sign(&said(10, 0, SignedStep::Prevote, block), &CHAIN).is_err());
+    let refused = guard.sign(&said(10, 0, SignedStep::Prevote, block), &CHAIN).unwrap_err();
+    assert!(matches!(refused, ConsensusError::SilentThrough { height: 10, through: 10 }));
     guard.sign(&said(11, 0, SignedStep::Prevote, block), &CHAIN).unwrap();
 }
 

@@ -5,7 +5,8 @@
 //!  --syncmode full ──────────────────────────────────────────────► genesis
 //!  --syncmode snap, or a part of a snapshot is there ─────────────► snapshot, unless all peers are new as well
 //!  auto ──► archive, gateway, young chain, no peer known ─────────► genesis
-//!       └─► connects to peers ──► none is far ahead, or offers one ► genesis
+//!       └─► connects to peers ──► a short chain, whole at a peer ──► genesis
+//!                             ├─► none offers a snapshot ──────────► genesis
 //!                             └─────────────────────────────────► snapshot
 //! ```
 mod page;
@@ -72,12 +73,16 @@ async fn take(
     join: &mut SnapshotJoin,
 ) -> Result<Option<u64>, NodeError> {
     let (peers_time_max, offers_time_max) = plan.waits.unzip();
+    // A snapshot is somewhat older than the head.
+    let mut least = plan.number / 2;
     if begun == Begun::Nothing && !join.is_behind(plan.number, peers_time_max).await? {
-        return Ok(None);
+        if !join.is_beginning_lost().await? {
+            return Ok(None);
+        }
+        least = 0;
     }
     let page = page::serve(config, spec, join.status()).await?;
-    // A snapshot is somewhat older than the head.
-    let taken = Box::pin(join.run(plan.number / 2, offers_time_max)).await;
+    let taken = Box::pin(join.run(least, offers_time_max)).await;
     page.stop().await;
     taken
 }

@@ -33,16 +33,21 @@ pub(super) fn silence(reason: SilenceReason) -> &'static str {
 }
 
 /// What an operator can do when no block is decided. `silence`: why this validator does not sign; `missing`: there are others who
-/// are not heard.
-fn way_out(silence: Option<SilenceReason>, missing: bool) -> &'static str {
+/// are not heard; `is_behind`: peers have later blocks.
+fn way_out(silence: Option<SilenceReason>, missing: bool, is_behind: bool) -> &'static str {
     match silence {
+        _ if is_behind => {
+            "peers have later blocks, so the validators may be well: this node does not get the next one. Its log says why. If no peer \
+             has it, stop the node, move data/db away, and start it with --syncmode snap"
+        }
         Some(SilenceReason::KeyInUseElsewhere) => {
             "stop the other process that signs with this validator's key, then start this node again"
         }
         Some(SilenceReason::SignerAway) => "start the signer of this validator, or see why this node does not reach it",
         Some(SilenceReason::SignerRefused) => {
             "the signer has signed at this height for another node, or for this one before it lost data/consensus: start that node, or \
-             put data/consensus back"
+             put data/consensus back. If it was started with --silent-through and you know that its key has signed nothing here, stop \
+             it, remove its record, and start it once with --silent-through 0"
         }
         Some(_) => {
             "this validator does not vote at this height, since its signing record does not know what its key has signed. If you know \
@@ -92,8 +97,9 @@ pub(super) fn notice(notice: &Notice, own: Option<Address>, view: &LocalView) {
         }
         Notice::Stalled { height, round, waited_ms, heard_power, power, missing } => {
             let waited_seconds = waited_ms / 1000;
+            let is_behind = view.is_behind();
             let next = view.update(|agreement| {
-                let next = way_out(agreement.silence.reason(), !missing.is_empty());
+                let next = way_out(agreement.silence.reason(), !missing.is_empty(), is_behind);
                 let (height, heard_power, power, missing) = (*height, *heard_power, *power, missing.clone());
                 agreement.stall = Some(StallStatus { height, waited_seconds, heard_power, power, missing, next });
                 next
@@ -170,9 +176,11 @@ mod tests {
     #[test]
     fn the_way_out_is_named_where_it_is_needed() {
         for (silence, missing) in [(None, true), (Some(SilenceReason::HeightForbidden), true)] {
-            assert!(way_out(silence, missing).contains("--validator.unsigned"));
+            assert!(way_out(silence, missing, false).contains("--validator.unsigned"));
+            assert!(!way_out(silence, missing, true).contains("--validator.unsigned"), "others decide");
         }
-        assert!(!way_out(Some(SilenceReason::KeyInUseElsewhere), true).contains("--validator.unsigned"));
-        assert!(way_out(None, false).contains("all validators are heard"));
+        assert!(!way_out(Some(SilenceReason::KeyInUseElsewhere), true, false).contains("--validator.unsigned"));
+        assert!(way_out(Some(SilenceReason::SignerRefused), true, false).contains("--silent-through 0"));
+        assert!(way_out(None, false, false).contains("all validators are heard"));
     }
 }

@@ -160,7 +160,7 @@ impl Backfill {
     async fn take(&self, peer: PeerId, number: u64) -> Result<(), Failure> {
         let segment = self.fetch(peer, number).await?;
         let (backfill, begun) = (self.clone(), Instant::now());
-        let added = tokio::task::spawn_blocking(move || backfill.add(peer, &segment)).await;
+        let added = tokio::task::spawn_blocking(move || backfill.add(&segment)).await;
         sleep(begun.elapsed()).await;
         added.map_err(|error| Failure::Own(NodeError::Stopped { part: "the backfill", reason: error.to_string() }))?
     }
@@ -187,7 +187,7 @@ impl Backfill {
         }
     }
 
-    fn add(&self, peer: PeerId, segment: &[u8]) -> Result<(), Failure> {
+    fn add(&self, segment: &[u8]) -> Result<(), Failure> {
         let (spec, storage) = (self.ledger.spec(), self.ledger.storage());
         let number = storage.first_block();
         let hash = storage.header(number)?.ok_or(StorageError::UnknownBlock { number })?.parent_hash;

@@ -130,6 +130,16 @@ impl SnapshotJoin {
         Ok(false)
     }
 
+    /// Whether peers have blocks, and none has the first one: they began with snapshots, or have let old blocks go.
+    ///
+    /// # Errors
+    /// The network has ended.
+    pub async fn is_beginning_lost(&self) -> Result<bool, NodeError> {
+        let peers = self.network.peers().await?;
+        let earliest = peers.iter().filter(|peer| peer.head.number > 0).map(|peer| peer.head.earliest).min();
+        Ok(earliest.is_some_and(|earliest| earliest > 1))
+    }
+
     /// Fetches a snapshot of a block from `least` on that peers can prove. Answers its block; `None`: the shutdown began, or nobody
     /// offered one for `patience`, if there is one.
     ///
