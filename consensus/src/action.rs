@@ -102,7 +102,7 @@ pub enum Action {
         offence: Offence,
     },
     /// A validator signed two things where it may sign one. Both are in here; store it for RPC.
-    StoreEvidence(Equivocation),
+    StoreEquivocation(Equivocation),
     /// Something worth a log line or a metric. May be dropped.
     Notice(Notice),
 }

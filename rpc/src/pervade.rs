@@ -165,7 +165,7 @@ struct EvidenceJson {
 fn evidence(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let first = arguments.optional::<Number64>(0)?.map_or(0, |Number64(height)| height);
     let count = arguments.optional::<Number64>(1)?.map_or(EVIDENCE_MAX, |Number64(count)| count.min(EVIDENCE_MAX));
-    let found = api.storage().evidence(first, usize::try_from(count).unwrap_or(usize::MAX))?;
+    let found = api.storage().equivocations(first, usize::try_from(count).unwrap_or(usize::MAX))?;
     let found: Vec<_> = found
         .into_iter()
         .map(|evidence| EvidenceJson { height: Quantity(evidence.height), proof: evidence.proof })

@@ -71,8 +71,8 @@ pub(crate) enum Column {
     Certificates,
     /// block -> validator set that decides the next block, where it is another one than decided this block
     ValidatorChanges,
-    /// height and hash -> evidence against a validator
-    Evidence,
+    /// height and hash -> proof that a validator signed twice
+    Equivocations,
     /// block and ordinal -> canonical observation
     Observations,
     /// subject, source or property, block and ordinal -> nothing
@@ -103,7 +103,7 @@ impl Column {
         Self::HistoryIndex,
         Self::Certificates,
         Self::ValidatorChanges,
-        Self::Evidence,
+        Self::Equivocations,
         Self::Observations,
         Self::ObservationIndex,
         Self::Bindings,
@@ -131,7 +131,7 @@ impl Column {
             Self::HistoryIndex => "history_index",
             Self::Certificates => "certificates",
             Self::ValidatorChanges => "validator_changes",
-            Self::Evidence => "evidence",
+            Self::Equivocations => "evidence",
             Self::Observations => "observations",
             Self::ObservationIndex => "observation_index",
             Self::Bindings => "bindings",
@@ -149,7 +149,7 @@ impl Column {
                 | Self::Code
                 | Self::Certificates
                 | Self::ValidatorChanges
-                | Self::Evidence
+                | Self::Equivocations
                 | Self::Bindings
                 | Self::Meta
         )
@@ -179,7 +179,7 @@ impl Column {
                 | Self::History
                 | Self::HistoryIndex
                 | Self::ValidatorChanges
-                | Self::Evidence
+                | Self::Equivocations
                 | Self::ObservationIndex
                 | Self::Bindings
         )

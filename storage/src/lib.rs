@@ -97,7 +97,7 @@ pub use options::{
 };
 pub use proof::AccountProof;
 pub use receipt::Receipt;
-pub use seal::{EVIDENCE_PER_HEIGHT_MAX, Evidence, ValidatorChange};
+pub use seal::{EQUIVOCATIONS_PER_HEIGHT_MAX, StoredEquivocation, ValidatorChange};
 pub use snapshot::{
     Begun, CertifiedChange, HeldState, KeptContent, PART_RECORDS_MAX, Restore, SnapshotHead, StateItem, StatePart,
 };

@@ -1,6 +1,6 @@
-//! Beside the blocks: their commit certificates, where the validator set changes, and evidence.
+//! Beside the blocks: their commit certificates, where the validator set changes, and equivocations.
 //!
-//! Certificates and evidence are opaque here. Changes of the set follow from the blocks: whoever adds a block, adds them.
+//! Certificates and equivocations are opaque here. Changes of the set follow from the blocks: whoever adds a block, adds them.
 use crate::{
     ExecutedBlock, Storage, StorageError,
     backend::{Batch, Purpose},
@@ -11,9 +11,9 @@ use crate::{
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, keccak256};
 
-/// Pieces of evidence that are kept for one height: two for each validator of the largest set. Whoever signs twice can
+/// Equivocations that are kept for one height: two for each validator of the largest set. Whoever signs twice can
 /// sign a thousand times; more proofs of it prove no more.
-pub const EVIDENCE_PER_HEIGHT_MAX: usize = 256;
+pub const EQUIVOCATIONS_PER_HEIGHT_MAX: usize = 256;
 
 /// A block after which other validators decide.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct ValidatorChange {
 
 /// A stored proof that a validator broke the rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Evidence {
+pub struct StoredEquivocation {
     /// Height at which it did.
     pub height: u64,
     /// The proof.
@@ -108,41 +108,41 @@ impl Storage {
     }
 
     /// Keeps a proof, durably. Answers whether it is new: not one that is kept already, nor one too many for its height
-    /// ([`EVIDENCE_PER_HEIGHT_MAX`]).
+    /// ([`EQUIVOCATIONS_PER_HEIGHT_MAX`]).
     ///
     /// # Errors
     /// As [`Self::commit`].
-    pub fn add_evidence(&self, height: u64, proof: &[u8]) -> Result<bool, StorageError> {
+    pub fn add_equivocation(&self, height: u64, proof: &[u8]) -> Result<bool, StorageError> {
         let store = self.store();
         // Counting and writing belong together.
         let _one_at_a_time = store.committing.lock();
         let database = &store.database;
         let mut kept = 0usize;
-        database.for_each(Column::Evidence, &block_key(height), |_, _| {
+        database.for_each(Column::Equivocations, &block_key(height), |_, _| {
             kept = kept.saturating_add(1);
             Ok(true)
         })?;
-        let key = evidence_key(height, proof);
-        if kept >= EVIDENCE_PER_HEIGHT_MAX || database.get(Column::Evidence, &key)?.is_some() {
+        let key = equivocation_key(height, proof);
+        if kept >= EQUIVOCATIONS_PER_HEIGHT_MAX || database.get(Column::Equivocations, &key)?.is_some() {
             return Ok(false);
         }
         let mut batch = database.batch();
-        batch.put(Column::Evidence, &key, proof)?;
+        batch.put(Column::Equivocations, &key, proof)?;
         database.write(batch, true)?;
         Ok(true)
     }
 
-    /// Evidence from height `first` on, lowest height first, at most `count_max`.
+    /// Equivocations from height `first` on, lowest height first, at most `count_max`.
     ///
     /// # Errors
     /// A record cannot be read.
-    pub fn evidence(&self, first: u64, count_max: usize) -> Result<Vec<Evidence>, StorageError> {
-        let mut records = self.store().database.records(Column::Evidence, &[], Purpose::Lookup)?;
+    pub fn equivocations(&self, first: u64, count_max: usize) -> Result<Vec<StoredEquivocation>, StorageError> {
+        let mut records = self.store().database.records(Column::Equivocations, &[], Purpose::Lookup)?;
         records.seek(block_key(first));
         let mut found = Vec::new();
         while let Some((key, value)) = records.item().filter(|_| found.len() < count_max) {
-            let height = Cursor::new(Column::Evidence.name(), key).u64()?;
-            found.push(Evidence { height, proof: Bytes::copy_from_slice(value) });
+            let height = Cursor::new(Column::Equivocations.name(), key).u64()?;
+            found.push(StoredEquivocation { height, proof: Bytes::copy_from_slice(value) });
             records.next();
         }
         records.status().map_err(StorageError::database("scan"))?;
@@ -193,7 +193,7 @@ fn decode_change(key: &[u8], value: &[u8]) -> Result<ValidatorChange, StorageErr
 }
 
 /// be8 height, keccak-256 of the proof.
-fn evidence_key(height: u64, proof: &[u8]) -> [u8; 40] {
+fn equivocation_key(height: u64, proof: &[u8]) -> [u8; 40] {
     let mut key = [0; 40];
     key[..8].copy_from_slice(&block_key(height));
     key[8..].copy_from_slice(keccak256(proof).as_slice());
@@ -206,8 +206,8 @@ mod tests {
     use alloy_primitives::hex;
 
     #[test]
-    fn an_evidence_key_has_its_golden_bytes() {
+    fn an_equivocation_key_has_its_golden_bytes() {
         let hash = hex::encode(keccak256(b"proof"));
-        assert_eq!(hex::encode(evidence_key(0x0102, b"proof")), format!("0000000000000102{hash}"));
+        assert_eq!(hex::encode(equivocation_key(0x0102, b"proof")), format!("0000000000000102{hash}"));
     }
 }

@@ -71,7 +71,7 @@ impl Machine {
             CoreOutput::Build { .. } => {}
             CoreOutput::Decide(certificate) => self.decide(certificate),
             CoreOutput::Evidence(evidence) => {
-                self.actions.extend(evidence.into_iter().map(Action::StoreEvidence));
+                self.actions.extend(evidence.into_iter().map(Action::StoreEquivocation));
             }
             CoreOutput::Unsigned { round, error } => self.on_unsigned(round, &error),
             CoreOutput::Failed(reason) => {

@@ -40,7 +40,7 @@ impl Machine {
         height.assemblies = Default::default();
         self.timers.cancel_rounds();
         self.timers.cancel(Timer::Begin);
-        self.actions.extend(evidence.into_iter().map(Action::StoreEvidence));
+        self.actions.extend(evidence.into_iter().map(Action::StoreEquivocation));
         self.notice(Notice::Decided { height: number, round, block_hash, elapsed_ms, missing });
         self.actions.push(Action::Decide { certificate, body, following: self.sync.following(number) });
     }

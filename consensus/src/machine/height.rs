@@ -151,7 +151,7 @@ impl Machine {
     pub(super) fn begin_height(&mut self, number: u64, parent_timestamp_s: u64, set: ValidatorSet) {
         if let Some(height) = &mut self.height {
             let evidence = height.core.take_evidence();
-            self.actions.extend(evidence.into_iter().map(Action::StoreEvidence));
+            self.actions.extend(evidence.into_iter().map(Action::StoreEquivocation));
         }
         self.faulty.retain(|address| set.get(address).is_some());
         let silence = self.silence_at(number, &set);

@@ -337,7 +337,7 @@ impl Cluster {
                 self.after(1, index, Event::BlocksLoaded { id, blocks });
             }
             Action::Report { offence, .. } => self.offences.push((index, offence)),
-            Action::StoreEvidence(evidence) => self.evidence.push(evidence),
+            Action::StoreEquivocation(evidence) => self.evidence.push(evidence),
             Action::Notice(notice) => self.notices.push((index, notice)),
         }
         true

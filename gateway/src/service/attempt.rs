@@ -31,7 +31,7 @@ pub(crate) struct Outcome {
     /// The result; empty for a failure.
     pub(crate) result: Bytes,
     /// What makes it true without a gateway's word, where there is such.
-    pub(crate) evidence: Option<Evidence>,
+    pub(crate) own_proof: Option<OwnProof>,
     /// The answer, if the thing said it before it was asked.
     pub(crate) heard: Option<Heard>,
     /// Trying again may help.
@@ -42,7 +42,7 @@ pub(crate) struct Outcome {
 
 /// What makes a result true whoever reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Evidence {
+pub(crate) enum OwnProof {
     /// The thing's own signature, or its attestation token.
     SignedByThing {
         /// Unix milliseconds.
@@ -55,12 +55,12 @@ pub(crate) enum Evidence {
 
 impl Outcome {
     fn result(result: Vec<u8>) -> Self {
-        Self { code: 0, result: result.into(), evidence: None, heard: None, transient: false, reason: String::new() }
+        Self { code: 0, result: result.into(), own_proof: None, heard: None, transient: false, reason: String::new() }
     }
 
     fn failed(code: u16, reason: impl ToString) -> Self {
         let reason = reason.to_string().chars().take(REASON_CHARS_MAX).collect();
-        Self { code, result: Bytes::new(), evidence: None, heard: None, transient: false, reason }
+        Self { code, result: Bytes::new(), own_proof: None, heard: None, transient: false, reason }
     }
 
     /// Depends on this gateway, not on the thing: another gateway may do better.
@@ -161,7 +161,7 @@ fn nonce(request: &Request, chain_id: u64) -> Option<B256> {
 async fn content(bindings: &Bindings, wanted: &ContentRange) -> Result<Outcome, Failure> {
     let found = bindings.content(&wanted.cid, wanted.offset.to(), wanted.length.to()).await?;
     let blocks: Vec<Bytes> = found.blocks.into_iter().map(Bytes::from).collect();
-    Ok(Outcome { evidence: Some(Evidence::Itself), ..Outcome::result((blocks,).abi_encode_params()) })
+    Ok(Outcome { own_proof: Some(OwnProof::Itself), ..Outcome::result((blocks,).abi_encode_params()) })
 }
 
 /// From a raw answer to the result that the request asks for.
@@ -184,11 +184,11 @@ async fn read(chain: &Chain, request: &Request, answer: &Response) -> Result<Out
 fn by_thing(body: &[u8]) -> Outcome {
     match serde_json::from_slice::<SignedByThing>(body) {
         Ok(SignedByThing { code, result, observed_at_ms, signature }) => {
-            let evidence = Some(Evidence::SignedByThing { observed_at_ms, signature });
+            let own_proof = Some(OwnProof::SignedByThing { observed_at_ms, signature });
             match code {
-                0 => Outcome { evidence, ..Outcome::result(result.to_vec()) },
+                0 => Outcome { own_proof, ..Outcome::result(result.to_vec()) },
                 _ if result.is_empty() && CODES_OF_THINGS.contains(&code) => {
-                    Outcome { evidence, ..Outcome::failed(code, "the thing says so itself") }
+                    Outcome { own_proof, ..Outcome::failed(code, "the thing says so itself") }
                 }
                 _ => Outcome::failed(FailureCode::Malformed as u16, "a signed failure has another code, or a result"),
             }
@@ -303,28 +303,28 @@ mod tests {
         let outcome = by_thing(br#"{"result": "0x2a", "observedAtMs": 7, "signature": "0x0102"}"#);
         assert_eq!((outcome.code, &outcome.result[..]), (0, &[0x2a][..]));
         assert_eq!(
-            outcome.evidence,
-            Some(Evidence::SignedByThing { observed_at_ms: 7, signature: Bytes::from_static(&[1, 2]) })
+            outcome.own_proof,
+            Some(OwnProof::SignedByThing { observed_at_ms: 7, signature: Bytes::from_static(&[1, 2]) })
         );
         for wrong in
             ["42", r#"{"result": "0x2a"}"#, r#"{"result": "0x", "observedAtMs": 7, "signature": "0x", "x": 1}"#]
         {
             let outcome = by_thing(wrong.as_bytes());
-            assert_eq!((outcome.code, outcome.evidence), (4, None), "{wrong}");
+            assert_eq!((outcome.code, outcome.own_proof), (4, None), "{wrong}");
         }
     }
 
     #[test]
     fn a_thing_may_sign_that_it_failed_but_not_how_gateways_agreed() {
         let outcome = by_thing(br#"{"code": 3, "observedAtMs": 7, "signature": "0x0102"}"#);
-        assert_eq!((outcome.code, outcome.result.len(), outcome.evidence.is_some()), (3, 0, true));
+        assert_eq!((outcome.code, outcome.result.len(), outcome.own_proof.is_some()), (3, 0, true));
         for wrong in [
             r#"{"code": 6, "observedAtMs": 7, "signature": "0x0102"}"#,
             r#"{"code": 10, "observedAtMs": 7, "signature": "0x0102"}"#,
             r#"{"code": 3, "result": "0x2a", "observedAtMs": 7, "signature": "0x0102"}"#,
         ] {
             let outcome = by_thing(wrong.as_bytes());
-            assert_eq!((outcome.code, outcome.evidence), (4, None), "{wrong}");
+            assert_eq!((outcome.code, outcome.own_proof), (4, None), "{wrong}");
         }
     }
 }

@@ -2,7 +2,7 @@
 use super::{
     agreement::{Answers, Settlement, Standing, judge, proof},
     answer::AnswerMessage,
-    attempt::{Evidence, Outcome},
+    attempt::{Outcome, OwnProof},
     chain::{Request, RequestOperation, Status},
     limits::{REPORT_AGAIN, SPEAK_AGAIN, TAKEOVER, WINDOW_SECONDS, WINDOW_SECONDS_LEFT_MIN},
     rotation::{self, Window},
@@ -278,8 +278,8 @@ impl Job {
         sign: impl FnOnce(u16, Bytes) -> Option<AnswerMessage>,
     ) {
         self.running = false;
-        if let Some(evidence) = &outcome.evidence {
-            self.proved = Some(self.settlement_by(evidence, outcome));
+        if let Some(own_proof) = &outcome.own_proof {
+            self.proved = Some(self.settlement_by(own_proof, outcome));
             return;
         }
         let others_may_do_better = outcome.transient
@@ -297,9 +297,9 @@ impl Job {
         }
     }
 
-    fn settlement_by(&self, evidence: &Evidence, outcome: &Outcome) -> Settlement {
-        let answer = match evidence {
-            Evidence::SignedByThing { observed_at_ms, signature } => Some(AnswerMessage {
+    fn settlement_by(&self, own_proof: &OwnProof, outcome: &Outcome) -> Settlement {
+        let answer = match own_proof {
+            OwnProof::SignedByThing { observed_at_ms, signature } => Some(AnswerMessage {
                 request: self.request.request_id,
                 attempt: 0,
                 code: outcome.code,
@@ -307,7 +307,7 @@ impl Job {
                 observed_at_ms: *observed_at_ms,
                 signature: signature.clone(),
             }),
-            Evidence::Itself => None,
+            OwnProof::Itself => None,
         };
         let proof = proof(answer.iter(), false, self.own);
         Settlement { code: outcome.code, result: outcome.result.clone(), proof }

@@ -229,9 +229,9 @@ impl Driver {
                 tracing::warn!(
                     height = next,
                     first_proved = first,
-                    "no peer can prove the next block: what they had before `first_proved` was imported without certificates, or \
-                     let go (--history.chain); connect a peer that took part since then, or import the chain from a file that \
-                     such a one exported"
+                    "no peer can prove the next block: they began with a snapshot, let old blocks go (--history.chain), or imported them \
+                     without certificates. Connect a peer that has them; or stop this node, move data/db away, and start it with \
+                     --syncmode snap"
                 );
             }
             _ => {}
@@ -308,7 +308,7 @@ impl Driver {
                 }
                 Ok(())
             }
-            Action::StoreEvidence(equivocation) => {
+            Action::StoreEquivocation(equivocation) => {
                 self.keep(equivocation);
                 Ok(())
             }
@@ -325,7 +325,7 @@ impl Driver {
         let (storage, outcomes) = (self.storage.clone(), self.outcomes.clone());
         self.runtime.spawn_blocking(move || {
             let (height, validator) = (equivocation.height(), equivocation.validator());
-            match storage.add_evidence(height, &equivocation.encoded()) {
+            match storage.add_equivocation(height, &equivocation.encoded()) {
                 Ok(true) => {
                     metrics::evidence();
                     tracing::error!(height, %validator, "a validator signed twice: the evidence is stored");

@@ -133,7 +133,7 @@ async fn certificates_and_changes_of_the_validators_are_served_as_bytes() {
 async fn evidence_is_listed_by_height() {
     let node = start(Arc::default()).await;
     for height in [5, 9] {
-        node.storage.add_evidence(height, b"twice").unwrap();
+        node.storage.add_equivocation(height, b"twice").unwrap();
     }
     let all = node.call("pervade_getEvidence", json!([])).await;
     assert_eq!(all.as_array().unwrap().len(), 2);

@@ -6,7 +6,7 @@ use crate::{
 use alloy_primitives::{Address, Bytes, hex, keccak256};
 use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig};
 use pervade_storage::{
-    EVIDENCE_PER_HEIGHT_MAX, ExecutedBlock, HistoryMode, RecoveredBlock, StateChanges, Storage, StorageError,
+    EQUIVOCATIONS_PER_HEIGHT_MAX, ExecutedBlock, HistoryMode, RecoveredBlock, StateChanges, Storage, StorageError,
     StorageOptions, ValidatorChange,
 };
 use rocksdb::{DB, Options};
@@ -136,19 +136,19 @@ fn a_block_that_is_taken_back_takes_its_seal_along() {
 fn evidence_is_kept_once_and_up_to_its_limit() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
-    assert!(storage.add_evidence(7, b"twice").unwrap());
-    assert!(!storage.add_evidence(7, b"twice").unwrap(), "the same again is nothing new");
-    assert!(storage.add_evidence(8, b"twice").unwrap());
-    for index in 1..EVIDENCE_PER_HEIGHT_MAX {
-        assert!(storage.add_evidence(7, format!("{index}").as_bytes()).unwrap(), "{index}");
+    assert!(storage.add_equivocation(7, b"twice").unwrap());
+    assert!(!storage.add_equivocation(7, b"twice").unwrap(), "the same again is nothing new");
+    assert!(storage.add_equivocation(8, b"twice").unwrap());
+    for index in 1..EQUIVOCATIONS_PER_HEIGHT_MAX {
+        assert!(storage.add_equivocation(7, format!("{index}").as_bytes()).unwrap(), "{index}");
     }
-    assert!(!storage.add_evidence(7, b"one too many").unwrap());
+    assert!(!storage.add_equivocation(7, b"one too many").unwrap());
     chain.open();
     let storage = chain.storage();
-    assert_eq!(storage.evidence(0, usize::MAX).unwrap().len(), EVIDENCE_PER_HEIGHT_MAX + 1);
-    let last = storage.evidence(8, 10).unwrap();
+    assert_eq!(storage.equivocations(0, usize::MAX).unwrap().len(), EQUIVOCATIONS_PER_HEIGHT_MAX + 1);
+    let last = storage.equivocations(8, 10).unwrap();
     assert_eq!((last.len(), last[0].height, &last[0].proof[..]), (1, 8, &b"twice"[..]));
-    assert_eq!(storage.evidence(0, 3).unwrap().len(), 3);
+    assert_eq!(storage.equivocations(0, 3).unwrap().len(), 3);
 }
 
 /// Format 1 is format 2 without three columns.

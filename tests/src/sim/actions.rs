@@ -88,9 +88,9 @@ impl Node {
                 self.later(world, MILLISECOND, Event::BlocksLoaded { id, blocks });
             }
             Action::Report { peer, offence } => self.report(world, place_of(&peer), offence),
-            Action::StoreEvidence(equivocation) => {
+            Action::StoreEquivocation(equivocation) => {
                 let storage = process.ledger.ledger().storage();
-                let stored = storage.add_evidence(equivocation.height(), &equivocation.encoded());
+                let stored = storage.add_equivocation(equivocation.height(), &equivocation.encoded());
                 world.coverage.hit(Path::EvidenceStored);
                 world.oracle.accused(&equivocation.validator());
                 if let Err(error) = stored {

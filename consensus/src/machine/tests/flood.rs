@@ -83,7 +83,7 @@ fn the_evidence_of_a_flood_is_as_much_as_is_kept() {
     let next = StartHeight { height: HEIGHT + 1, parent_timestamp_s: NOW_S, validators: members(&POWERS) };
     bench.step(Event::StartHeight(next));
     let evidence =
-        |action: &Action| matches!(action, Action::StoreEvidence(found) if found.validator() == address(liar));
+        |action: &Action| matches!(action, Action::StoreEquivocation(found) if found.validator() == address(liar));
     assert_eq!(bench.count(evidence), CONFLICTS_MAX);
 }
 

@@ -95,7 +95,7 @@ fn result(bytes: &'static [u8]) -> Outcome {
     Outcome {
         code: 0,
         result: Bytes::from_static(bytes),
-        evidence: None,
+        own_proof: None,
         heard: None,
         transient: false,
         reason: String::new(),
@@ -106,7 +106,7 @@ fn offline() -> Outcome {
     Outcome {
         code: 2,
         result: Bytes::new(),
-        evidence: None,
+        own_proof: None,
         heard: None,
         transient: true,
         reason: "nobody there".into(),
@@ -303,8 +303,8 @@ fn what_the_thing_signs_is_reported_without_a_gateways_word() {
     let mut world = World::new(Agreement::Device, 2, 1);
     world.tries(0);
     let signature = Bytes::from_static(&[1; 64]);
-    let evidence = Some(Evidence::SignedByThing { observed_at_ms: 5, signature });
-    world.end(0, 1, &Outcome { evidence, ..result(b"42") });
+    let own_proof = Some(OwnProof::SignedByThing { observed_at_ms: 5, signature });
+    world.end(0, 1, &Outcome { own_proof, ..result(b"42") });
     let actions = world.actions(1);
     assert_eq!(reports(&actions), [(0, 0)]);
     assert!(!actions[0].iter().any(|action| matches!(action, Action::Speak(_))));
@@ -314,8 +314,8 @@ fn what_the_thing_signs_is_reported_without_a_gateways_word() {
 fn what_a_thing_which_signs_says_of_its_own_failure_is_reported_too() {
     let mut world = World::new(Agreement::Device, 2, 4);
     let (executor, _) = world.tries(0)[0];
-    let evidence = Some(Evidence::SignedByThing { observed_at_ms: 5, signature: Bytes::from_static(&[1; 64]) });
-    world.end(executor, 1, &Outcome { evidence, code: 3, ..result(b"") });
+    let own_proof = Some(OwnProof::SignedByThing { observed_at_ms: 5, signature: Bytes::from_static(&[1; 64]) });
+    world.end(executor, 1, &Outcome { own_proof, code: 3, ..result(b"") });
     assert_eq!(reports(&world.actions(1)), [(executor, 3)]);
 }
 
