@@ -88,6 +88,15 @@ pub(crate) fn put(bytes: &mut Vec<u8>, at: usize, count: usize, order: BitOrder,
     }
 }
 
+/// The sign of a decimal and its digits: a minus is F in the place of the highest digit (EN 13757-3, type A), or, if the field is
+/// signed, the highest bit.
+pub(super) fn decimal_sign(number: BigInt, width: u64, signed: bool) -> (bool, BigInt) {
+    let (mark, bits) = if signed { (1u32, 1) } else { (0xf, 4) };
+    let shift = width.saturating_sub(bits);
+    let sign = BigInt::from(mark) << shift;
+    if width > 4 && (&number >> shift) == BigInt::from(mark) { (true, number - sign) } else { (false, number) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -70,6 +70,7 @@ impl Scopes {
 pub(crate) type OnScope<'a> = &'a mut dyn FnMut(&Scopes, &mut Work<'_>) -> Result<(), Error>;
 
 /// Reads a payload. `inline` are fields that stand in rules: places of the whole payload, seen from every scope.
+/// Answers where the payload breaks off, if what stands before that counts: see [`Reader::layout`].
 ///
 /// # Errors
 /// [`Error::MalformedPayload`] with the byte where the payload does not fit the layout; those of `on_scope`.
@@ -79,18 +80,18 @@ pub(crate) fn run(
     payload: &[u8],
     on_scope: OnScope<'_>,
     work: &mut Work<'_>,
-) -> Result<(), Error> {
+) -> Result<Option<Error>, Error> {
     let mut ahead = BTreeMap::new();
     if layout.looks_ahead {
         let mut nothing = |_: &Scopes, _: &mut Work<'_>| Ok(());
         let mut reader = Reader::new(layout, &[], payload, BTreeMap::new(), &mut nothing)?;
-        reader.items(&layout.items, work)?;
+        reader.layout(&layout.items, work)?;
         ahead = reader.scopes.scopes.into_iter().next().unwrap_or_default();
     }
     let mut reader = Reader::new(layout, inline, payload, ahead, on_scope)?;
     reader.fields_of_rules(true, work)?;
-    reader.items(&layout.items, work)?;
-    reader.end_scope(work)
+    let cut = reader.layout(&layout.items, work)?;
+    reader.end_scope(work).map(|()| cut)
 }
 
 /// Whether the surrounding repetition goes on.
@@ -112,6 +113,10 @@ struct Reader<'a> {
     at: usize,
     /// Passes of the innermost repetition before this one.
     index: Option<usize>,
+    /// Whether an item wanted more than its window has.
+    ran_out: bool,
+    /// Whether an offset was counted from an end, which is wrong if the payload breaks off.
+    from_end: bool,
     scopes: Scopes,
     on_scope: OnScope<'a>,
 }
@@ -132,11 +137,41 @@ impl<'a> Reader<'a> {
         }
         let window = (start, payload.len());
         let (order, at) = (layout.order, start.saturating_mul(8));
-        Ok(Self { payload, inline, order, whole: window, window, at, index: None, scopes, on_scope })
+        Ok(Self {
+            payload,
+            inline,
+            order,
+            whole: window,
+            window,
+            at,
+            index: None,
+            ran_out: false,
+            from_end: false,
+            scopes,
+            on_scope,
+        })
     }
 }
 
 impl Reader<'_> {
+    /// Reads a whole layout. If it ends in a list that goes to the payload's end, a last entry that breaks off is left out: the
+    /// entries before it are whole, and nothing behind it can change what they mean.
+    fn layout(&mut self, items: &[Item], work: &mut Work<'_>) -> Result<Option<Error>, Error> {
+        let Some((list @ Item::Repeat { count: None, shared: false, .. }, head)) = items.split_last() else {
+            return self.items(items, work).map(|_| None);
+        };
+        if self.items(head, work)? == Flow::Stop {
+            return Ok(None);
+        }
+        match self.items(std::slice::from_ref(list), work) {
+            Err(cut) if self.ran_out && self.window == self.whole && !self.from_end => {
+                self.scopes.scopes.truncate(1);
+                Ok(Some(cut))
+            }
+            read => read.map(|_| None),
+        }
+    }
+
     /// Fields that stand in rules. Those at places that do not depend on other fields are read once, before the layout; the
     /// others anew at the end of each scope, from what it has read.
     fn fields_of_rules(&mut self, fixed: bool, work: &mut Work<'_>) -> Result<(), Error> {
@@ -191,6 +226,7 @@ impl Reader<'_> {
                     let start = self.at.div_ceil(8);
                     let end = start.saturating_add(bytes);
                     if end > self.window.1 {
+                        self.ran_out = true;
                         return Err(self.error("a window is longer than the payload"));
                     }
                     let outer = std::mem::replace(&mut self.window, (start, end));
@@ -281,6 +317,7 @@ impl Reader<'_> {
         let end = self.at.saturating_add(size);
         if end > end_of_window {
             if !field.optional {
+                self.ran_out = true;
                 return Err(self.error("the payload is shorter than its layout"));
             }
             self.at = end_of_window;
@@ -319,6 +356,7 @@ impl Reader<'_> {
     fn place(&mut self, offset: &Expression, bit: usize, work: &mut Work<'_>) -> Result<usize, Error> {
         let offset = self.number(offset, work)?.ok_or(Error::payload(self.at / 8, "an offset has no value"))?;
         let from_end = offset.is_negative();
+        self.from_end |= from_end;
         let distance = usize::try_from(if from_end { -offset.floor() } else { offset.floor() }).ok();
         let byte = distance.and_then(|distance| {
             if from_end { self.window.1.checked_sub(distance) } else { self.window.0.checked_add(distance) }
@@ -356,7 +394,7 @@ impl Reader<'_> {
             // Digits of F alone: meters say so that they have none.
             Kind::Decimal { .. } if width > 0 && number == (BigInt::from(1) << width) - 1u32 => return Ok(None),
             Kind::Decimal { signed } => {
-                let (negative, digits) = decimal_sign(number, width, signed);
+                let (negative, digits) = bits::decimal_sign(number, width, signed);
                 let parsed = BigInt::parse_bytes(digits.to_str_radix(16).as_bytes(), 10);
                 let parsed = parsed.ok_or_else(|| self.error("a decimal has a digit above nine"))?;
                 if negative { -parsed } else { parsed }
@@ -450,13 +488,4 @@ fn of_one_value<T>(found: Result<T, Error>) -> Result<Result<T, Error>, Error> {
         Err(error) if !error.is_of_one_value() => Err(error),
         found => Ok(found),
     }
-}
-
-/// The sign of a decimal and its digits: a minus is F in the place of the highest digit (EN 13757-3, type A), or, if the field is
-/// signed, the highest bit.
-fn decimal_sign(number: BigInt, width: u64, signed: bool) -> (bool, BigInt) {
-    let (mark, bits) = if signed { (1u32, 1) } else { (0xf, 4) };
-    let shift = width.saturating_sub(bits);
-    let sign = BigInt::from(mark) << shift;
-    if width > 4 && (&number >> shift) == BigInt::from(mark) { (true, number - sign) } else { (false, number) }
 }

@@ -129,7 +129,10 @@ impl Run<'_> {
             Format::Binary => {
                 let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
                 let mut on_scope = |scopes: &binary::Scopes, work: &mut Work<'_>| self.binary(scopes, defaults, work);
-                binary::run(layout, &mapping.inline, payload, &mut on_scope, work)
+                let cut = binary::run(layout, &mapping.inline, payload, &mut on_scope, work)?;
+                let told = |reason| LeftOut { rule: format!("{}/layout", self.at), property: B256::ZERO, reason };
+                self.said.left_out.extend(cut.map(told));
+                Ok(())
             }
         }
     }
@@ -375,7 +378,7 @@ impl Run<'_> {
         }
         match opened {
             Err(reason) if !content.required && reason.is_of_one_value() => {
-                // Of a payload that breaks off nothing counts.
+                // Of a payload that is refused nothing counts.
                 self.said.observations.truncate(before);
                 self.said.left_out.push(LeftOut { rule: at(), property: B256::ZERO, reason });
                 Ok(())

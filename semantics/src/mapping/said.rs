@@ -15,9 +15,10 @@ pub struct Said {
 /// A value that does not count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
-    /// Its rule, as a JSON pointer into the mapping; `/content` if what is inside a message cannot be read.
+    /// Its rule, as a JSON pointer into the mapping; `/content` if what is inside a message cannot be read, `/layout` if
+    /// a list breaks off.
     pub rule: String,
-    /// Keccak-256 of the property's IRI; zero for what is inside a message.
+    /// Keccak-256 of the property's IRI; zero for what is inside a message, and for a list.
     pub property: B256,
     /// Why.
     pub reason: Error,
