@@ -249,13 +249,23 @@ impl Host {
     }
 }
 
+/// Properties of a birth as they hold later: its quality was that of its own value, and a metric that names none is good.
+fn lasting(mut properties: Vec<u8>) -> Vec<u8> {
+    /// The key `Quality`, and an Int32 of 192.
+    const GOOD: &[u8] = b"\x0a\x07Quality\x12\x05\x08\x03\x18\xc0\x01";
+    if properties.windows(9).any(|key| GOOD.starts_with(key)) {
+        properties.extend_from_slice(GOOD);
+    }
+    properties
+}
+
 impl Birth {
     fn of(message: &Payload, bytes: usize) -> Self {
         let mut birth = Self { bytes, ..Self::default() };
         for metric in &message.metrics {
             let Some(name) = &metric.name else { continue };
             birth.names.extend(metric.alias.map(|alias| (alias, name.clone())));
-            birth.metrics.insert(name.clone(), (metric.datatype, metric.properties.clone()));
+            birth.metrics.insert(name.clone(), (metric.datatype, metric.properties.clone().map(lasting)));
         }
         birth
     }

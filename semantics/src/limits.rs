@@ -36,6 +36,8 @@ pub const CONSTANT_BITS_MAX: u64 = 1_536;
 pub const RULES_MAX: usize = 128;
 /// Observations of one payload.
 pub const OBSERVATIONS_MAX: usize = 256;
+/// Elements of an array of Sparkplug that become records. A longer one stays bytes: it would use up the steps of its message.
+pub const ARRAY_ELEMENTS_MAX: usize = 64;
 /// Text or bytes of one observation.
 pub const TEXT_BYTES_MAX: usize = 1_024;
 /// Query, expression or signature in a mapping, bytes.

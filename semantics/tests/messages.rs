@@ -336,3 +336,75 @@ fn curves_are_exact_to_the_scale_of_the_model() {
     assert_eq!(said(table, br#"{"ohm":21325}"#), ["t=12.5"]);
     assert_eq!(said(table, br#"{"ohm":40000}"#), ["a number inside the table is needed, not 40000"]);
 }
+
+#[test]
+fn a_list_that_breaks_off_keeps_its_whole_entries() {
+    let program = |layout: &str| {
+        format!(r#"{{"format":"Binary","layout":[{layout}],"observations":[{{"property":"urn:n","value":"v"}}]}}"#)
+    };
+    let list = r#"{"repeat":"rest","layout":[{"name":"v","bits":8},{"bits":8}]}"#;
+    let found = read(&program(list), &bytes("0100 0200 03")).unwrap();
+    assert_eq!(found.observations.iter().map(one).collect::<Vec<_>>(), ["n=1", "n=2"]);
+    let told: Vec<_> = found.left_out.iter().map(|left| format!("{}: {}", left.rule, left.reason)).collect();
+    assert_eq!(told, ["/layout: malformed payload at byte 5: the payload is shorter than its layout"]);
+    assert!(read(&program(list), &bytes("03")).is_err());
+    let inside =
+        format!(r#"{{"format":"Json","content":{{"value":"$","encoding":"hex","mapping":{}}}}}"#, program(list));
+    assert_eq!(said(&inside, br#""010003""#), ["n=1"]);
+    // What is missing might have changed what was read, or it is not the payload that ends.
+    for layout in [
+        format!(r#"{list},{{"offset":0,"bits":8}}"#),
+        format!(r#"{{"offset":-1,"bits":8}},{{"offset":0,"bytes":0}},{list}"#),
+        format!(r#"{{"repeat":"rest","layout":[{{"window":3,"layout":[{list}]}}]}}"#),
+        list.replace(r#""rest""#, "3"),
+        list.replace(r#""rest""#, r#""rest","shared":true"#),
+    ] {
+        assert!(read(&program(&layout), &bytes("0100 0200 03")).is_err(), "{layout}");
+    }
+}
+
+/// A field of bytes of a protocol buffer.
+fn delimited(key: &str, content: &[u8]) -> Vec<u8> {
+    let length = [content.len() as u8 | 0x80, (content.len() >> 7) as u8];
+    [&bytes(key), &length[..], content].concat()
+}
+
+#[test]
+fn metrics_of_sparkplug_count_by_their_properties() {
+    let metric = |properties: &[(&str, &str)]| {
+        let each =
+            |(key, value): &(&str, &str)| [delimited("0a", key.as_bytes()), delimited("12", &bytes(value))].concat();
+        let properties: Vec<_> = properties.iter().flat_map(each).collect();
+        delimited("12", &[bytes("0a0174 2003 5007"), delimited("4a", &properties)].concat())
+    };
+    let program = r#"{"format":"Sparkplug","observations":[{"property":"urn:n","value":"t"}]}"#;
+    let (bad, good, stale) = (("Quality", "0803 1800"), ("Quality", "0803 18c001"), ("Quality", "0803 18f403"));
+    for (properties, count) in [(&[bad][..], 0), (&[stale], 0), (&[good], 1), (&[good, bad], 0), (&[bad, good], 1)] {
+        assert_eq!(said(program, &metric(properties)).len(), count, "{properties:?}");
+    }
+    let program = program.replace(r#""t""#, r#""t","when":{"path":"@.low","equals":-1}"#);
+    assert_eq!(said(&program, &metric(&[("low", "0803 18ffffffff0f")])), ["n=7"]);
+    assert!(said(&program, &metric(&[("low", "0803 1801")])).is_empty());
+}
+
+#[test]
+fn arrays_of_sparkplug_are_values_one_after_the_other() {
+    let metric =
+        |kind: u8, array: &[u8]| delimited("12", &[bytes("0a0174 20"), vec![kind], delimited("8201", array)].concat());
+    let program = |rule: &str| format!(r#"{{"format":"Sparkplug","observations":[{{"value":"t",{rule}}}]}}"#);
+    let (numbers, texts) = (program(r#""property":"urn:n""#), program(r#""property":"urn:s""#));
+    assert_eq!(said(&numbers, &metric(23, &bytes("ffff 0200"))), ["n=-1", "n=2"]);
+    assert_eq!(said(&numbers, &metric(27, &bytes("ffff"))), ["n=65535"]);
+    assert_eq!(said(&numbers, &metric(31, &bytes("000000000000f83f"))), ["n=1.5"]);
+    assert_eq!(said(&texts, &metric(33, b"a\0bc\0")), [r#"s="a""#, r#"s="bc""#]);
+    assert_eq!(said(&texts, &metric(32, &bytes("02000000 40"))), [r#"s="false""#, r#"s="true""#]);
+    let third = program(r#""property":"urn:n","when":{"path":"@.index","equals":2}"#);
+    assert_eq!(said(&third, &metric(30, &bytes("0000c03f 0000c07f 00002040"))), ["n=2.5"]);
+    let most = pervade_semantics::limits::ARRAY_ELEMENTS_MAX;
+    for (count, values) in [(most, most), (most + 1, 1)] {
+        let truths = [&(count as u32).to_le_bytes()[..], &[0; 9]].concat();
+        for (kind, array) in [(22, vec![1; count]), (32, truths), (33, vec![0; count])] {
+            assert_eq!(read(&texts, &metric(kind, &array)).unwrap().observations.len(), values, "{kind}");
+        }
+    }
+}

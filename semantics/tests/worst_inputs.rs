@@ -211,6 +211,11 @@ fn cases() -> Vec<Case> {
             );
             normalize(Format::Protobuf, &program, [0x0a, 0].repeat(12_000))
         }),
+        case("Sparkplug arrays", {
+            let program = r#"{"observations":[{"property":"urn:t","value":"x"}]}"#;
+            let metric = [&[0x12, 20, 0x0a, 1, b'y', 0x20, 32, 0x82, 1, 12, 64, 0, 0, 0][..], &[0x55; 8]].concat();
+            normalize(Format::Sparkplug, program, metric.repeat(60))
+        }),
         case("Sparkplug metrics", {
             let program = r#"{"observations":[{"property":"urn:t","value":"x"}]}"#;
             normalize(Format::Sparkplug, program, [0x12, 5, 0x0a, 1, b'y', 0x50, 7].repeat(3_500))

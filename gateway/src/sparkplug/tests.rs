@@ -46,6 +46,15 @@ fn data_get_name_type_and_unit_from_the_birth() {
 }
 
 #[test]
+fn data_do_not_get_the_bad_quality_of_the_birth() {
+    let mut host = host("NDATA/line-1");
+    let mut birth = Payload::decode(BIRTH).unwrap();
+    birth.metrics[1].properties = Some(b"\x0a\x07Quality\x12\x04\x08\x03\x18\x00".to_vec());
+    take(&mut host, "NBIRTH/line-1", &birth.encode_to_vec());
+    assert_eq!(temperature(&take(&mut host, "NDATA/line-1", DATA)), -6);
+}
+
+#[test]
 fn without_its_birth_an_edge_node_is_asked_for_it_now_and_then() {
     let (mut host, now) = (host("DDATA/+/+"), Instant::now());
     assert_eq!(host.begin(now), []);

@@ -21,6 +21,8 @@ pub(crate) enum Selector {
     Tree(Path),
     /// The name that a member of an object has for which the rule runs, or a record: `@~`.
     Key,
+    /// A property of the metric that a rule is at.
+    Property(String),
     /// A field of a binary layout, or of a line of text.
     Field(String),
     /// Records of SenML.
@@ -104,6 +106,9 @@ impl Context<'_> {
             (Format::Text, Value::Text(name)) => self.field_named(name, at),
             (Format::Text, _) => Err(Error::mapping(at, "must be a pattern such as \"{} °C\", or a name of \"lines\"")),
             (format, Value::Text(text)) if format.has_records() && text == "@~" => Ok(Selector::Key),
+            (Format::Sparkplug, Value::Text(text)) if text.starts_with("@.") => {
+                Ok(Selector::Property(text.get(2..).unwrap_or_default().to_owned()))
+            }
             (format, _) if format.has_records() => record(value, at).map(Selector::Record),
             (_, Value::Text(text)) if text == "@~" && self.in_each => Ok(Selector::Key),
             (_, Value::Text(text)) => self.path(text, at).map(Selector::Tree),
@@ -220,6 +225,7 @@ impl fmt::Display for Selector {
         match self {
             Self::Tree(path) => path.fmt(f),
             Self::Key => f.write_str("@~"),
+            Self::Property(name) => write!(f, "@.{name}"),
             Self::Field(name) if name.contains('{') => f.write_str(&quoted(name.trim_start_matches('@'))),
             Self::Field(name) if is_inline(name) => f.write_str("the field of the rule"),
             Self::Field(name) => f.write_str(name),
@@ -274,6 +280,9 @@ impl<'a> Scope<'a> {
             }
             (Self::Binary(scopes), Selector::Field(name)) => Ok(scopes.get(name)?.cloned()),
             (Self::Senml { current, .. }, Selector::Key) => Ok(Some(Reading::Text(current.name.clone()))),
+            (Self::Senml { current, .. }, Selector::Property(name)) => {
+                current.other.get(name).map_or(Ok(None), Reading::from_value)
+            }
             (Self::Senml { pack, current }, Selector::Record(selector)) => {
                 if selector.fits(current) {
                     return Ok(reading_of(current));

@@ -3,7 +3,10 @@
 //! Integers have their sign from the metric's type: some libraries write an Int8 of -5 in 8 bits, others in 32. Where a message
 //! leaves names and types to the birth message, a gateway puts them back before anybody reads it; a metric that has only an
 //! alias then is called `@` and its alias. Metrics of a template have its name before theirs, and so have columns of a table (a data set), each
-//! row of which is a record for every column: `Motor 1/Speed`.
+//! row of which is a record for every column: `Motor 1/Speed`. Elements of an array are records of one name, too.
+//! A metric whose quality is not good has no value.
+mod array;
+
 use crate::{
     error::Error,
     json::Value,
@@ -13,7 +16,7 @@ use crate::{
     senml::{Measurement, Record},
 };
 use num_bigint::BigInt;
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::LazyLock};
 
 /// As much of `sparkplug_b.proto` as is read.
 const PROTO: &str = "
@@ -34,12 +37,22 @@ const PROTO: &str = "
     }
     message Template { repeated Metric metrics = 2; optional bool is_definition = 5; }
     message PropertySet { repeated string keys = 1; repeated PropertyValue values = 2; }
-    message PropertyValue { optional string string_value = 8; }";
+    message PropertyValue {
+        optional uint32 type = 1; optional uint32 int_value = 3; optional uint64 long_value = 4;
+        optional float float_value = 5; optional double double_value = 6; optional bool boolean_value = 7;
+        optional string string_value = 8;
+    }";
 
 static SCHEMA: LazyLock<Result<Schema, String>> = LazyLock::new(|| Schema::parse(PROTO, None));
 
 /// Properties of a metric that name its unit.
 const UNITS: [&str; 3] = ["engUnit", "Engineering Units", "unit"];
+/// Codes of the property `Quality` that are good: Sparkplug has 192, OPC those up to 255. Bad is 0, stale 500.
+const GOOD: RangeInclusive<i32> = 192..=255;
+/// The property that says which element of an array a record is, from 0.
+const INDEX: &str = "index";
+
+type Properties = BTreeMap<String, Value>;
 
 /// Reads the metrics of a payload. `now_ms` is the time of those that have none.
 ///
@@ -67,6 +80,11 @@ fn collect(of: &Value, prefix: &str, time: u64, records: &mut Vec<Record>, work:
             (None, Some(alias)) => format!("{prefix}@{alias}"),
             (None, None) => continue,
         };
+        let (properties, size) = properties(metric, work)?;
+        let quality = properties.get("Quality").and_then(Value::as_number);
+        if quality.is_some_and(|code| !code.to_i32().is_some_and(|code| GOOD.contains(&code))) {
+            continue;
+        }
         let time = number(metric, "timestamp").unwrap_or(time);
         if let Some(table) = metric.get("dataset_value") {
             rows(table, &name, time, records, work)?;
@@ -77,12 +95,59 @@ fn collect(of: &Value, prefix: &str, time: u64, records: &mut Vec<Record>, work:
             Some(template) if template.get("is_definition").and_then(Value::as_bool) == Some(true) => {}
             Some(template) => collect(template, &format!("{name}/"), time, records, work)?,
             None => {
-                let value = value(metric, number(metric, "datatype").unwrap_or(0));
-                records.extend(record(value, unit(metric), name, time));
+                let kind = number(metric, "datatype").unwrap_or(0);
+                let Some(mut whole) = record(value(metric, kind), unit(metric), name, time) else { continue };
+                whole.other = properties;
+                spread(whole, kind, size, records, work)?;
             }
         }
     }
     Ok(())
+}
+
+/// An array as a record for each element; all else as it is. `size`: bytes of the properties, the unit among them.
+fn spread(
+    mut whole: Record,
+    kind: u64,
+    size: usize,
+    records: &mut Vec<Record>,
+    work: &mut Work<'_>,
+) -> Result<(), Error> {
+    let elements = match &whole.value {
+        Some(Measurement::Data(bytes)) => array::elements(bytes, kind, work)?,
+        _ => None,
+    };
+    let Some(elements) = elements else {
+        records.push(whole);
+        return Ok(());
+    };
+    whole.value = None;
+    for (index, value) in (0u64..).zip(elements).filter(|(_, value)| value.is_some()) {
+        work.spend(prices::MESSAGE, whole.other.len().saturating_add(1))?;
+        work.spend(prices::PARSE_BYTE, whole.name.len().saturating_add(size))?;
+        let mut element = Record { value, ..whole.clone() };
+        element.other.insert(INDEX.to_owned(), Value::Number(Decimal::from(index)));
+        records.push(element);
+    }
+    Ok(())
+}
+
+/// Properties of a metric, and the bytes of their texts. Of equal names the last counts: a gateway puts those of the birth first.
+fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize), Error> {
+    let list = |name| metric.get("properties").and_then(|set| set.get(name)?.as_array()).unwrap_or_default();
+    let (mut properties, mut size) = (Properties::new(), 0usize);
+    for (key, property) in list("keys").iter().filter_map(Value::as_text).zip(list("values")) {
+        work.number(64)?;
+        let value = match value(property, number(property, "type").unwrap_or(0)) {
+            Some(Measurement::Number(number)) => Value::Number(number),
+            Some(Measurement::Bool(truth)) => Value::Bool(truth),
+            Some(Measurement::Text(text)) => Value::Text(text),
+            _ => Value::Null,
+        };
+        size = size.saturating_add(key.len()).saturating_add(value.as_text().map_or(0, str::len));
+        properties.insert(key.to_owned(), value);
+    }
+    Ok((properties, size))
 }
 
 /// Values of a table, row by row.
