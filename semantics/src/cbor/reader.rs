@@ -24,6 +24,8 @@ pub fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
 
 /// The bytes that a break consists of.
 const BREAK: u8 = 0xff;
+/// Numbers in a key that is a path of LwM2M: object, instance, resource, and its instance.
+const PATH_NUMBERS_MAX: u64 = 4;
 
 struct Reader<'a> {
     bytes: &'a [u8],
@@ -89,6 +91,10 @@ impl<'a> Reader<'a> {
         let mut left = length;
         while self.more(&mut left)? {
             let key_at = self.at;
+            if matches!(self.bytes.get(key_at), Some(0x80..=0x9f)) {
+                self.member_at_path(&mut members, depth)?;
+                continue;
+            }
             let name = match self.item(depth)? {
                 Value::Text(name) => name,
                 // Integers only: another number would have other spellings.
@@ -96,7 +102,7 @@ impl<'a> Reader<'a> {
                     number.number().to_string()
                 }
                 Value::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
-                _ => return Err(Error::payload(key_at, "a key is text, bytes or an integer")),
+                _ => return Err(Error::payload(key_at, "a key is text, bytes, an integer or a path")),
             };
             let value = self.item(depth)?;
             if members.insert(name, value).is_some() {
@@ -104,6 +110,24 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(Value::Object(members))
+    }
+
+    /// A key that is an array is short for maps inside each other (LwM2M Core 1.2, section 7.5.4).
+    fn member_at_path(&mut self, mut members: &mut BTreeMap<String, Value>, mut depth: usize) -> Result<(), Error> {
+        let key = self.head()?;
+        let wrong = || Error::payload(key.at, "a path as a key has one to four unsigned integers");
+        let twice = || Error::payload(key.at, "a key stands twice in a map");
+        let count = key.argument.filter(|count| (1..=PATH_NUMBERS_MAX).contains(count)).ok_or_else(wrong)?;
+        let name = |head: Head| head.argument.filter(|_| head.major == 0).map(|id| id.to_string()).ok_or_else(wrong);
+        for _ in 1..count {
+            depth = self.deeper(depth)?;
+            members = match members.entry(name(self.head()?)?).or_insert_with(|| Value::Object(BTreeMap::new())) {
+                Value::Object(inner) => inner,
+                _ => return Err(twice()),
+            };
+        }
+        let last = name(self.head()?)?;
+        members.insert(last, self.item(depth)?).map_or(Ok(()), |_| Err(twice()))
     }
 
     /// Whether another element follows.
@@ -268,6 +292,8 @@ mod tests {
             ("5f42010243030405ff", "\"AQIDBAU\""),
             ("7f657374726561646d696e67ff", "\"streaming\""),
             ("a120f5", "{\"-1\":true}"),
+            ("a183190ce700191644f94d60", r#"{"3303":{"0":{"5700":21.5}}}"#),
+            ("a282010203840103040506", r#"{"1":{"2":3,"3":{"4":{"5":6}}}}"#),
             ("a142cafe07", "{\"0xcafe\":7}"),
         ] {
             assert_eq!(shown(hex), expected, "{hex}");
@@ -293,6 +319,11 @@ mod tests {
             ("7f4100ff", 1),
             ("61ff", 0),
             ("a1f500", 1),
+            ("a18000", 1),
+            ("a1812000", 1),
+            ("a185010203040500", 1),
+            ("a2010082010200", 3),
+            ("a28201020082010200", 5),
             ("a201000100", 3),
             ("a2010061316100", 3),
             ("c2f5", 0),
@@ -316,9 +347,11 @@ mod tests {
     #[test]
     fn nesting_is_bounded_at_its_limit() {
         let nested = |head: &str, depth: usize| format!("{}00", head.repeat(depth));
-        for head in ["81", "c6", "a100"] {
+        for head in ["81", "c6", "a100", "a18100"] {
             assert!(!shown(&nested(head, DEPTH_MAX)).contains("nested"), "{head}");
             assert!(shown(&nested(head, DEPTH_MAX + 1)).contains("nested"), "{head}");
         }
+        let paths = nested("a1820000", DEPTH_MAX / 2);
+        assert!(!shown(&paths).contains("nested") && shown(&format!("81{paths}")).contains("nested"));
     }
 }

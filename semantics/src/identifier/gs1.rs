@@ -180,7 +180,7 @@ pub(super) fn urn(text: &str) -> Option<Key<'static>> {
 
 /// `host/.../01/09506000134352/21/123?...`: on any host where a check digit shows that it is one.
 fn digital_link(text: &str) -> Option<String> {
-    let path = text.split(['?', '#']).next()?;
+    let path = text.split(['?', '#']).next()?.trim_end_matches('/');
     let mut segments = path.split('/');
     let at_resolver = segments.next()?.eq_ignore_ascii_case("id.gs1.org");
     let segments: Vec<&str> = segments.collect();

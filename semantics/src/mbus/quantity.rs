@@ -33,18 +33,36 @@ const PRIMARY: [Row; 15] = [
     (0x68, 4, "pressure", "bar", -3),
 ];
 /// After 0xfb.
-const LARGE: [Row; 11] = [
+const LARGE: [Row; 28] = [
     (0x00, 2, "energy", "MW.h", -1),
+    (0x02, 2, "reactive energy", "kV.A.h", 0),
+    (0x04, 2, "apparent energy", "kV.A.h", 0),
     (0x08, 2, "energy", "GJ", -1),
     (0x0c, 4, "energy", "Mcal", -1),
     (0x10, 2, "volume", "m3", 2),
+    (0x14, 4, "reactive power", "kV.A", -3),
     (0x18, 2, "mass", "t", 2),
     (0x1a, 2, "relative humidity", "%", -1),
     (0x20, 1, "volume", "[cft_i]", 0),
     (0x21, 1, "volume", "[cft_i]", -1),
+    (0x22, 2, "volume", "[gal_us]", -1),
+    (0x24, 1, "volume flow", "[gal_us]/min", -3),
+    (0x25, 1, "volume flow", "[gal_us]/min", 0),
+    (0x26, 1, "volume flow", "[gal_us]/h", 0),
     (0x28, 2, "power", "MW", -1),
+    (0x2a, 1, "phase of voltages", "deg", -1),
+    (0x2b, 1, "phase of current", "deg", -1),
+    (0x2c, 4, "frequency", "Hz", -3),
     (0x30, 2, "power", "GJ/h", -1),
+    (0x34, 4, "apparent power", "kV.A", -3),
+    (0x58, 4, "flow temperature", "[degF]", -3),
+    (0x5c, 4, "return temperature", "[degF]", -3),
+    // A difference has no zero of its own: a degree Rankine is as large as one Fahrenheit.
+    (0x60, 4, "temperature difference", "[degR]", -3),
+    (0x64, 4, "external temperature", "[degF]", -3),
+    (0x70, 4, "temperature limit", "[degF]", -3),
     (0x74, 4, "temperature limit", "Cel", -3),
+    (0x78, 8, "cumulated power max", "W", -3),
 ];
 /// After 0xfd.
 const SECOND: [Row; 11] = [

@@ -78,9 +78,10 @@ const METRIC: [(&str, &str); 9] = [
 ];
 const PREFIXES: [&str; 12] = ["", "n", "u", "m", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
 
-const WORDS: [(&str, &str); 85] = [
+const WORDS: [(&str, &str); 89] = [
     ("C", "Cel"),
     ("°C", "Cel"),
+    ("cel", "Cel"),
     ("degC", "Cel"),
     ("celsius", "Cel"),
     ("F", "[degF]"),
@@ -100,6 +101,9 @@ const WORDS: [(&str, &str); 85] = [
     // What a filter weighs is an annotation in UCUM.
     ("dBA", "dB"),
     ("dB(A)", "dB"),
+    ("hpa", "hPa"),
+    ("kpa", "kPa"),
+    ("bar", "bar"),
     ("psi", "[psi]"),
     ("mmHg", "mm[Hg]"),
     ("inHg", "[in_i'Hg]"),
@@ -203,6 +207,8 @@ mod tests {
             ("1/Wh", "/(W.h)", "1"),
             ("CCF", "[cft_i]", "100"),
             ("inH₂O", "Pa", "249.089"),
+            ("cel", "K", "274.15"),
+            ("HPA", "Pa", "100"),
             ("Percent", "%", "1"),
             ("KWH", "W.h", "1000"),
             ("kvarh", "V.A.h", "1000"),
