@@ -5,8 +5,8 @@ use super::{
     selector::{Context, Scope, Selector},
 };
 use crate::{
-    error::Error, expression::Expression, json::Value, limits::DEPTH_MAX, meter::Work, number::Rational,
-    reading::Reading,
+    error::Error, expression::Expression, json::Value, jsonpath::Path, limits::DEPTH_MAX, meter::Work,
+    number::Rational, reading::Reading,
 };
 
 /// Whether a rule applies to a payload.
@@ -26,6 +26,8 @@ pub(crate) enum Condition {
         operand: Operand,
         exists: bool,
     },
+    /// A tree has `null` there: not the same as nothing.
+    Null(Path),
     /// The value is a number between these.
     Between {
         operand: Operand,
@@ -87,15 +89,15 @@ impl Condition {
             }
             Self::Exists { operand, exists } => {
                 // An array or an object is there, though it is no value.
-                let branch = match &operand.source {
-                    Source::Select(Selector::Tree(path)) => scope.tree(path, work)?,
-                    _ => None,
-                };
-                let is_branch = matches!(branch, Some(Value::Array(_) | Value::Object(_)));
-                (is_branch || operand.evaluate(scope, work)?.is_some()) == *exists
+                (is_branch(operand, scope, work)? || operand.evaluate(scope, work)?.is_some()) == *exists
             }
+            Self::Null(path) => matches!(scope.tree(path, work)?, Some(Value::Null)),
             Self::Between { operand, minimum, maximum } => {
-                let reading = operand.evaluate(scope, work)?;
+                let reading = match operand.evaluate(scope, work) {
+                    // As little a number as a word is. OPC UA writes a status as one or the other.
+                    Err(Error::InvalidValue { .. }) if is_branch(operand, scope, work)? => None,
+                    reading => reading?,
+                };
                 let number = reading.map_or(Ok(None), |reading| reading.counted(work))?;
                 number.is_some_and(|number| {
                     minimum.as_ref().is_none_or(|minimum| *minimum <= number)
@@ -133,8 +135,15 @@ impl Condition {
             }
             Self::All(conditions) | Self::Any(conditions) => conditions.iter().for_each(|inner| inner.fields(found)),
             Self::Not(condition) => condition.fields(found),
+            Self::Null(_) => {}
         }
     }
+}
+
+/// Whether an array or an object stands where an operand looks.
+fn is_branch(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
+    let Source::Select(Selector::Tree(path)) = &operand.source else { return Ok(false) };
+    Ok(matches!(scope.tree(path, work)?, Some(Value::Array(_) | Value::Object(_))))
 }
 
 fn test(members: Members<'_>, context: &mut Context<'_>) -> Result<Condition, Error> {
@@ -144,6 +153,9 @@ fn test(members: Members<'_>, context: &mut Context<'_>) -> Result<Condition, Er
         let reading = Reading::from_value(value).ok().flatten();
         reading.ok_or_else(|| members.wrong(name, "must be a number, text or truth value"))
     };
+    if let (Some(Value::Null), Source::Select(Selector::Tree(path))) = (members.get("equals"), &operand.source) {
+        return Ok(Condition::Null(path.clone()));
+    }
     if let Some(value) = members.get("equals") {
         return Ok(Condition::In { operand, values: vec![reading(value, "equals")?] });
     }
