@@ -129,6 +129,7 @@ fn what_industrial_libraries_write_takes_one_rule() {
         ("sparkplug-payload", "Sparkplug", r#""value":"t""#, "08e807120a0a01742009650000ac411800", "21.5"),
         ("pysparkplug", "Sparkplug", r#""value":"t""#, "08e80712080a0174200150fb011800", "-5"),
         ("pymeterbus", "MBus", r#""value":"flow temperature""#, "0a5a15f2", "-21.5"),
+        ("a meter in Fahrenheit", "MBus", r#""value":"flow temperature""#, "02fb5b4d00", "25"),
         (
             "ngsildclient",
             "Json",
@@ -146,9 +147,77 @@ fn what_industrial_libraries_write_takes_one_rule() {
 #[test]
 fn an_item_is_one_subject_by_urn_and_by_digital_link() {
     let link = "https://id.gs1.org/01/09506000134352/21/123";
-    for epc in ["urn:epc:id:sgtin:9506000.013435.123", link] {
+    for epc in ["urn:epc:id:sgtin:9506000.013435.123", link, &format!("{link}/"), &format!("{link}/?17=261231")] {
         let event = json!({"type": "ObjectEvent", "eventTime": "2026-12-01T12:30:00Z", "eventTimeZoneOffset": "+00:00",
             "action": "OBSERVE", "epcList": [epc]});
         assert_eq!(read(&ready("custody/epcis"), event.to_string().as_bytes()).observations[0].subject, subject(link));
+    }
+}
+
+/// Where a mapping reads the port, it is the first byte.
+#[test]
+fn ready_mappings_leave_out_what_would_be_wrong() {
+    for (name, payload, expected) in [
+        ("climate/dragino-lht65", "050b014001ff0c1b", ""),
+        ("climate/dragino-lht65", "02cbf60b0d0376410add7fff", ""),
+        ("climate/dragino-lht65", "02cbf60b0d03760f0add7fff", ""),
+        ("climate/dragino-lht65", "020add0b0dc376096553f100", "28.29 88.6"),
+        ("climate/browan-tbhh100", "cc00100e01020205", ""),
+        ("climate/browan-tbhh100", "6708ab357fffffffff", "21 3.6"),
+        ("climate/talkpool-oy1110", "01012000", ""),
+        ("climate/milesight-em300", "20ce3c00000010015d00", ""),
+        ("climate/milesight-em500-co2", "057dffff", ""),
+        ("position/dragino-lgt92", "05015a785406cf33d80d2060", ""),
+        ("position/dragino-lgt92", "020fffffff0fffffff0d2060", ""),
+        ("position/milesight-at101", "0488ffffffffffffffff00", ""),
+        ("position/cayenne-gps", "0188000000000000000000", ""),
+        ("water-meter/axioma-qalcosonic-w1", "67aeac986a04", ""),
+        ("climate/tasmota-sensors", r#"{"ESP32":{"Temperature":53.3},"SHT3X":{"Temperature":21.5}}"#, "21.5"),
+        ("climate/tasmota-sensors", r#"{"BMP280":{"Pressure":1013}}"#, "101300"),
+        ("climate/zigbee2mqtt-climate", r#"{"temperature":20,"pressure":101.3,"voltage":3.1}"#, "20"),
+        ("climate/ngsi-ld", r#"{"relativeHumidity":{"value":0.54},"atmosphericPressure":{"value":1013}}"#, ""),
+        ("climate/lwm2m-climate", r#"[{"n":"/3315/0/5700","v":1013}]"#, ""),
+        ("climate/lwm2m-climate", r#"[{"bn":"/3303/0/","n":"5700","v":21},{"n":"5701","vs":"cel"}]"#, "21"),
+        (
+            "energy-meter/sunspec-inverter",
+            r#"{"W":-32768,"W_SF":0,"WH":0,"WH_SF":0,"A":65535,"A_SF":-2,"PhVphA":65535,"V_SF":-1}"#,
+            "",
+        ),
+        ("energy-meter/sunspec-inverter", r#"{"W":0,"W_SF":0,"A":1,"A_SF":-32768}"#, "0"),
+        ("machine-state/opcua-json", r#"{"UaType":10,"Status":{"Code":2156527616}}"#, ""),
+        ("machine-state/opcua-json", r#"{"UaType":10,"Value":21.5,"StatusCode":1073741824}"#, ""),
+        ("machine-state/opcua-json", r#"{"UaType":0,"StatusCode":{"Code":2156658688}}"#, ""),
+        ("machine-state/opcua-json", r#"{"UaType":11,"Value":null}"#, ""),
+        ("machine-state/opcua-json", r#"{"UaType":11,"Value":21.5,"Status":{"Code":3145728}}"#, "21.5"),
+        (
+            "machine-state/opcua-pubsub",
+            r#"{"MessageType":"ua-data","Messages":[{"Payload":{"SpindleSpeed":{"Value":0,"Status":{"Code":2156527616}},
+                "ProdProcessedCount":{"Value":7}}}]}"#,
+            "7",
+        ),
+        (
+            "machine-state/opcua-pubsub",
+            r#"{"MessageType":"ua-data","Messages":[{"Status":2147483648,"Payload":{"SpindleSpeed":{"Value":0}}}]}"#,
+            "",
+        ),
+        ("machine-state/opcua-uadp", "1107050100030a0000ac4100000040", ""),
+        (
+            "energy-meter/dlms-kamstrup",
+            "0f000000000c07d0010106162100ff80000102070a0e4b616d73747275705f563030303109060101010700ff0600000468\
+             09060101200700ff1200e609060101010800ff0600000100",
+            "2560 1128 230",
+        ),
+    ] {
+        let bytes = hex::decode(payload).unwrap_or_else(|_| payload.into());
+        assert_eq!(values(&ready(name), &bytes), expected, "{name}: {payload}");
+    }
+}
+
+#[test]
+fn uptime_is_not_taken_for_a_time() {
+    let shelly = br#"{"params":{"ts":1.52,"temperature:0":{"tC":21.5}}}"#.to_vec();
+    let tlv = hex::decode("e4164441ac0000e1158e3c").unwrap();
+    for (name, payload) in [("climate/shelly-ht", shelly), ("climate/lwm2m-tlv", tlv)] {
+        assert_eq!(read(&ready(name), &payload).observations[0].time_ms, NOW, "{name}");
     }
 }

@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn examples_are_checked_run_and_translated() {
-        let file = example("climate/dragino-lht65.mapping.json");
+        let file = example("climate/decentlab-dl-blg.mapping.json");
         run(MappingCommand::Check(MappingArgs { file: file.clone(), model: None })).unwrap();
         let args = |payload: String| RunArgs {
             mapping: MappingArgs { file: file.clone(), model: None },
@@ -170,10 +170,10 @@ mod tests {
             explain: true,
             to: Some(example("climate/tasmota-bme280.mapping.json")),
         };
-        run(MappingCommand::Run(args(example("climate/dragino-lht65.payload.hex").display().to_string()))).unwrap();
-        run(MappingCommand::Run(args("0xcbf60b0d0376010add7fff".into()))).unwrap();
-        let error = run(MappingCommand::Run(args("0xcbf6".into()))).unwrap_err();
-        assert!(error.to_string().contains("byte 2"), "{error}");
+        run(MappingCommand::Run(args(example("climate/decentlab-dl-blg.payload.hex").display().to_string()))).unwrap();
+        run(MappingCommand::Run(args("0x0230c50003a40c00810c60".into()))).unwrap();
+        let error = run(MappingCommand::Run(args("0x0230c5".into()))).unwrap_err();
+        assert!(error.to_string().contains("byte 3"), "{error}");
     }
 
     #[test]
