@@ -8,8 +8,8 @@
 export declare class Journal {
     #private;
     private constructor();
-    /** Opens the file, or makes it. Answers its records, too. */
-    static open(path: string): Promise<[Journal, unknown[]]>;
+    /** Opens the file, or makes it. Answers its records, too. Throws while it is open elsewhere. */
+    static open(name: string): Promise<[Journal, unknown[]]>;
     append(record: unknown): Promise<void>;
     /** Puts these records in the place of all that have been appended when its turn comes. */
     replace(records: () => unknown[]): Promise<void>;

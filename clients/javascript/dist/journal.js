@@ -1,5 +1,6 @@
-import { open, rename } from 'node:fs/promises';
+import { open, realpath, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { lock } from './lock.js';
 /**
  * Records in a file, each of which is there for good when `append` returns.
  *
@@ -9,37 +10,32 @@ import { dirname } from 'node:path';
  */
 export class Journal {
     #path;
+    #lock;
     #file;
     /** One after the other; after a failed write nothing is written any more. */
     #last = Promise.resolve();
-    constructor(path, file) {
-        [this.#path, this.#file] = [path, file];
+    constructor(path, held, file) {
+        [this.#path, this.#lock, this.#file] = [path, held, file];
     }
-    /** Opens the file, or makes it. Answers its records, too. */
-    static async open(path) {
-        const file = await open(path, 'a+');
-        // Its name, too, outlives a power loss.
-        await syncFolder(path);
-        const text = await file.readFile();
-        const records = [];
-        let length = 0;
-        while (length < text.length) {
-            const end = text.indexOf(0x0a, length);
-            const record = end < 0 ? undefined : parse(text.toString('utf8', length, end));
-            if (record === undefined) {
-                if (end < 0 || end + 1 === text.length)
-                    break;
-                await file.close();
-                throw new Error(`${path} is damaged at byte ${length}`);
-            }
-            records.push(record);
-            length = end + 1;
+    /** Opens the file, or makes it. Answers its records, too. Throws while it is open elsewhere. */
+    static async open(name) {
+        // One lock, by whichever symbolic link it is reached.
+        await (await open(name, 'a')).close();
+        const path = await realpath(name);
+        const held = await lock(path);
+        let file;
+        try {
+            // Only now: until here another one may have put a new file in its place.
+            file = await open(path, 'a+');
+            // Its name, too, outlives a power loss.
+            await syncFolder(path);
+            return [new Journal(path, held, file), await recover(path, file)];
         }
-        if (length < text.length) {
-            await file.truncate(length);
-            await file.sync();
+        catch (error) {
+            await file?.close();
+            await held.close();
+            throw error;
         }
-        return [new Journal(path, file), records];
     }
     append(record) {
         return this.#then(async () => {
@@ -61,13 +57,38 @@ export class Journal {
         });
     }
     async close() {
+        const last = this.#last.catch(() => { });
+        // Without the lock nothing may be written.
+        this.#last = last.then(() => Promise.reject(new Error(`${this.#path} is closed`)));
         await this.#last.catch(() => { });
-        await this.#file.close();
+        await this.#file.close().finally(() => this.#lock.close());
     }
     #then(write) {
         this.#last = this.#last.then(write);
         return this.#last;
     }
+}
+/** Reads the records, and cuts off half a one at the end. */
+async function recover(path, file) {
+    const text = await file.readFile();
+    const records = [];
+    let length = 0;
+    while (length < text.length) {
+        const end = text.indexOf(0x0a, length);
+        const record = end < 0 ? undefined : parse(text.toString('utf8', length, end));
+        if (record === undefined) {
+            if (end < 0 || end + 1 === text.length)
+                break;
+            throw new Error(`${path} is damaged at byte ${length}`);
+        }
+        records.push(record);
+        length = end + 1;
+    }
+    if (length < text.length) {
+        await file.truncate(length);
+        await file.sync();
+    }
+    return records;
 }
 function parse(text) {
     try {
