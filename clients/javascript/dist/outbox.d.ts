@@ -1,23 +1,19 @@
-import { type Account, type Address, type Chain, type Client, type Hex, type LocalAccount, type Transport } from 'viem';
+import { type Account, type Chain, type Client, type Hex, type LocalAccount, type Transport } from 'viem';
 import { type Message } from './device.js';
-/** A call of a contract. Without `gas` it is estimated when its turn comes. */
-export type OutboxCall = {
-    to: Address;
-    data: Hex;
-    value?: bigint;
-    gas?: bigint;
-};
+import { type OutboxCall } from './entries.js';
+export type { OutboxCall };
 /**
  * An entry that has left. `outcome`: 'reverted' for what was executed and failed; 'refused' for a message that the chain will never take,
- * with the `code` of `IThings.publishBatch`; 'unknown' for a call that was sent, and of which nobody can say any more whether it was
- * executed: the node no longer has the blocks since then, or the account or the chain is another one. `transactionHash` carried it, or was
- * the last that should.
+ * with the `code` of `IThings.publishBatch`, or for a call that was not executed and never will be, with a `reason`; 'unknown' for a call
+ * that was sent, and of which nobody can say any more whether it was executed: the node no longer has the blocks since then, or the account
+ * or the chain is another one. `transactionHash` carried it, took its place, or was the last that should carry it; zeros if there was none.
  */
 export type Delivery = {
     id: number;
     outcome: 'done' | 'reverted' | 'refused' | 'unknown';
     code: number;
     transactionHash: Hex;
+    reason?: string;
 };
 type AnyClient = Client<Transport, Chain | undefined, Account | undefined>;
 /**
@@ -33,22 +29,28 @@ type AnyClient = Client<Transport, Chain | undefined, Account | undefined>;
  * - The next entry goes out when the one before has its receipt; messages that follow each other share a transaction. One that the chain
  *   refuses for now, since its thing is not registered yet or its clock is ahead, goes again after a minute, and later each time, and holds
  *   up no others.
+ * - A call that a node refuses for good is signed, and may still come into a block. So an empty transaction goes out with its nonce, and
+ *   the receipt says which of the two counts.
  *
- * The account should send nothing else meanwhile, and one process at a time use the file. The node's word is taken for receipts and
- * nonces: ask one of your own.
+ * The account should send nothing else meanwhile. The node's word is taken for receipts and nonces: ask one of your own.
  */
 export declare class Outbox {
     #private;
     private constructor();
-    /** Opens the outbox in this file, or makes it. */
+    /** Opens the outbox in this file, or makes it. Throws while it is open elsewhere, in this process or another. */
     static open(file: string): Promise<Outbox>;
     close(): Promise<void>;
     /** Entries that wait. */
     get size(): number;
-    /** Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up. */
+    /** Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up. Throws if no chain takes it. */
     put(message: Message): Promise<number>;
     /** The same for a call of a contract; viem's `encodeFunctionData` gives its data. */
-    putCall({ to, data, value, gas }: OutboxCall): Promise<number>;
+    putCall(call: OutboxCall): Promise<number>;
+    /**
+     * Gives up the call that is on its way, such as one that the account cannot pay for, and answers its number, if there is one. The next
+     * `deliver` of this object says whether it was in time: 'refused'.
+     */
+    giveUp(): number | undefined;
     /**
      * Brings all that waits to the chain, and tells of each entry that has left. What the chain refuses for now stays: `size` counts it, and a
      * later call brings it. Without a link it throws what viem throws: call it again later. `pollingInterval`: milliseconds between two looks
@@ -60,4 +62,3 @@ export declare class Outbox {
         pollingInterval?: number;
     }): AsyncGenerator<Delivery, void>;
 }
-export {};

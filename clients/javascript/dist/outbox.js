@@ -1,15 +1,13 @@
-import { encodeFunctionData, keccak256, numberToHex, parseEventLogs, TransactionReceiptNotFoundError, } from 'viem';
+import { encodeFunctionData, keccak256, numberToHex, parseEventLogs, TransactionReceiptNotFoundError, zeroHash, } from 'viem';
 import { estimateGas, estimateMaxPriorityFeePerGas, getBlock, getChainId, getTransactionCount, getTransactionReceipt, sendRawTransaction, } from 'viem/actions';
 import { TRANSACTION_GAS_MAX, withMargin } from './actions.js';
-import { messageFromJson, messageToJson, THINGS_ADDRESS } from './device.js';
+import { messageFromJson, THINGS_ADDRESS } from './device.js';
+import { bytes, callEntry, EMPTY_GAS, faultOf, messageEntry } from './entries.js';
 import { thingsAbi } from './interfaces.js';
 import { Journal } from './journal.js';
 /** Entries that an outbox holds: a message a second for a day. */
 const ENTRIES_MAX = 100_000;
-/** What the chain takes of a message. */
-const PAYLOAD_BYTES_MAX = 24 << 10;
-const SIGNATURE_BYTES_MAX = 1_024;
-/** Messages of a transaction, and bytes of their payloads and signatures; nodes take 128 KiB in all. */
+/** Messages of a transaction, and bytes of their payloads and signatures in whole words; nodes take 128 KiB in all. */
 const BATCH_MESSAGES_MAX = 100;
 const BATCH_BYTES_MAX = 96 << 10;
 /** Milliseconds until a message that is refused for now goes again; twice as many after each further refusal. */
@@ -20,6 +18,8 @@ const REFUSALS_MAX = 11;
 const REFUSED_FOR_NOW = [1, 3];
 /** Codes of JSON-RPC's errors for a call that reverts, and for one that fails in another way. */
 const FAILED = [3, -32000];
+/** What nodes say of a transaction that neither time nor money mends. */
+const REFUSED_FOR_GOOD = /oversized data|gas limit too high|exceeds block gas limit|intrinsic gas too low|floor data gas cost|rlp: /;
 /** Code of a message that has arrived already. */
 const SEEN_BEFORE = 2;
 /** Records of entries that have left, after which the file is written anew. */
@@ -37,9 +37,10 @@ const STALE_RECORDS_MAX = 1_000;
  * - The next entry goes out when the one before has its receipt; messages that follow each other share a transaction. One that the chain
  *   refuses for now, since its thing is not registered yet or its clock is ahead, goes again after a minute, and later each time, and holds
  *   up no others.
+ * - A call that a node refuses for good is signed, and may still come into a block. So an empty transaction goes out with its nonce, and
+ *   the receipt says which of the two counts.
  *
- * The account should send nothing else meanwhile, and one process at a time use the file. The node's word is taken for receipts and
- * nonces: ask one of your own.
+ * The account should send nothing else meanwhile. The node's word is taken for receipts and nonces: ask one of your own.
  */
 export class Outbox {
     #journal;
@@ -48,10 +49,13 @@ export class Outbox {
     #flight;
     #later = new Map();
     #staleRecords = 0;
+    #givenUp;
+    /** Steps of all `deliver`s take turns: two at once could send one call with two nonces. */
+    #lastStep = Promise.resolve();
     constructor(journal) {
         this.#journal = journal;
     }
-    /** Opens the outbox in this file, or makes it. */
+    /** Opens the outbox in this file, or makes it. Throws while it is open elsewhere, in this process or another. */
     static async open(file) {
         const [journal, records] = await Journal.open(file);
         const outbox = new Outbox(journal);
@@ -66,16 +70,23 @@ export class Outbox {
     get size() {
         return this.#entries.size;
     }
-    /** Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up. */
+    /** Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up. Throws if no chain takes it. */
     put(message) {
-        if (bytes(message.payload) > PAYLOAD_BYTES_MAX || bytes(message.signature) > SIGNATURE_BYTES_MAX) {
-            throw new Error(`a payload has at most ${PAYLOAD_BYTES_MAX} bytes`);
-        }
-        return this.#put({ message: messageToJson(message) });
+        return this.#put(messageEntry(message));
     }
     /** The same for a call of a contract; viem's `encodeFunctionData` gives its data. */
-    putCall({ to, data, value = 0n, gas }) {
-        return this.#put({ call: { to, data, value: numberToHex(value), ...(gas && { gas: numberToHex(gas) }) } });
+    putCall(call) {
+        return this.#put(callEntry(call));
+    }
+    /**
+     * Gives up the call that is on its way, such as one that the account cannot pay for, and answers its number, if there is one. The next
+     * `deliver` of this object says whether it was in time: 'refused'.
+     */
+    giveUp() {
+        if (!this.#flight || this.#carriesMessages(this.#flight))
+            return undefined;
+        this.#givenUp = this.#flight.ids[0];
+        return this.#givenUp;
     }
     async #put(entry) {
         if (this.size >= ENTRIES_MAX)
@@ -92,37 +103,50 @@ export class Outbox {
      */
     async *deliver({ client, account, pollingInterval = 100 }) {
         for (;;) {
-            const flight = this.#flight;
-            if (!flight) {
-                if (!(await this.#sendNext(client, account)))
-                    return;
-                continue;
-            }
-            // The nonce first: if it is used and there is no receipt afterwards, somebody else has used it.
-            const { sender = account.address, block = '0x0', timestamp = '0x0' } = flight;
-            const head = await getBlock(client);
-            const nonce = await getTransactionCount(client, { address: sender, blockNumber: head.number });
-            const receipt = await receiptOf(client, flight.attempts);
-            const isUsed = nonce > flight.nonce;
-            // A chain that was begun anew. A node that is only behind has no newer blocks.
-            const isOtherChain = nonce < flight.nonce && (head.number === 0n || head.timestamp > BigInt(timestamp));
-            if (receipt) {
-                yield* await this.#settle(client, account, flight, receipt);
-            }
-            else if (!isUsed && !isOtherChain && sender === account.address) {
-                await new Promise((resolve) => setTimeout(resolve, pollingInterval));
-                await this.#send(client, account, flight);
-            }
-            else if (this.#carriesMessages(flight) || (isUsed && (await firstBlock(client)) <= BigInt(block) + 1n)) {
-                // Messages count once. A call goes again only if it is in none of the blocks since it was sent, and can be in no other.
-                await this.#write({ landed: [] });
-            }
-            else {
-                await this.#write({ landed: flight.ids });
-                for (const id of flight.ids)
-                    yield { id, outcome: 'unknown', code: 0, transactionHash: flight.attempts.at(-1).hash };
-            }
+            const step = this.#lastStep.then(() => this.#step(client, account, pollingInterval));
+            this.#lastStep = step.catch(() => { });
+            const deliveries = await step;
+            if (!deliveries)
+                return;
+            yield* deliveries;
         }
+    }
+    /** Sends what is next, or looks what came of it. Answers what has left; nothing if there is nothing to send. */
+    async #step(client, account, pollingInterval) {
+        const flight = this.#flight;
+        if (!flight)
+            return (await this.#dropFaulty()) ?? ((await this.#sendNext(client, account)) ? [] : undefined);
+        // The nonce first: if it is used and there is no receipt afterwards, somebody else has used it.
+        const { sender = account.address, block = '0x0', timestamp = '0x0' } = flight;
+        const head = await getBlock(client);
+        const nonce = await getTransactionCount(client, { address: sender, blockNumber: head.number });
+        const receipt = await receiptOf(client, flight.attempts);
+        if (receipt)
+            return this.#settle(client, account, flight, receipt);
+        const isUsed = nonce > flight.nonce;
+        // A chain that was begun anew. A node that is only behind has no newer blocks.
+        const isOtherChain = nonce < flight.nonce && (head.number === 0n || head.timestamp > BigInt(timestamp));
+        if (!isUsed && !isOtherChain && sender === account.address) {
+            await new Promise((resolve) => setTimeout(resolve, pollingInterval));
+            await this.#send(client, account, flight, flight.ids[0] === this.#givenUp ? 'given up' : undefined);
+            return [];
+        }
+        if (this.#carriesMessages(flight) || (isUsed && (await firstBlock(client)) <= BigInt(block) + 1n)) {
+            // Messages count once. A call goes again only if it is in none of the blocks since it was sent, and can be in no other.
+            await this.#write({ landed: [] });
+            return [];
+        }
+        await this.#write({ landed: flight.ids });
+        return flight.ids.map((id) => ({ id, outcome: 'unknown', code: 0, transactionHash: flight.attempts.at(-1).hash }));
+    }
+    /** The first entry, if it is of an older file and no chain takes it. */
+    async #dropFaulty() {
+        const [first] = this.#first(1);
+        const reason = first && faultOf(first[1]);
+        if (!reason)
+            return undefined;
+        await this.#write({ landed: [first[0]] });
+        return [{ id: first[0], outcome: 'refused', code: 0, transactionHash: zeroHash, reason }];
     }
     /** Sends the first entries. False: there are none. */
     async #sendNext(client, account) {
@@ -159,35 +183,56 @@ export class Outbox {
     }
     /**
      * Signs, keeps, sends: in this order. Later the same bytes again; or, if gas has become too dear for them, the same call with the same
-     * nonce at a higher price.
+     * nonce at a higher price. From a `refusal` on, an empty transaction takes the call's place.
      */
-    async #send(client, account, flight) {
-        const [{ baseFeePerGas }, suggested] = await Promise.all([getBlock(client), estimateMaxPriorityFeePerGas(client)]);
+    async #send(client, account, flight, refusal) {
+        const [{ baseFeePerGas, gasLimit }, suggested] = await Promise.all([getBlock(client), estimateMaxPriorityFeePerGas(client)]);
         const fee = 2n * (baseFeePerGas ?? 0n) + suggested;
         let last = flight.attempts.at(-1);
-        if (!last || (fee > BigInt(last.fee) && fee >= 2n * BigInt(last.fee))) {
+        refusal = last?.refusal ?? refusal;
+        if (!last || refusal !== last.refusal || (fee > BigInt(last.fee) && fee >= 2n * BigInt(last.fee))) {
             // Pools take another one in its place only if the tip is higher, too.
             const higher = last ? 2n * BigInt(last.tip) || 1n : 0n;
             const tip = [suggested > higher ? suggested : higher, fee].reduce((least, one) => (one < least ? one : least));
-            const { to, data, value, gas } = flight.call;
+            const { to, data, value, gas } = refusal ? { to: account.address, data: '0x', value: 0n, gas: EMPTY_GAS } : flight.call;
             const raw = await account.signTransaction({
                 type: 'eip1559', chainId: await getChainId(client), nonce: flight.nonce, to, data, value: BigInt(value), gas: BigInt(gas), maxFeePerGas: fee,
                 maxPriorityFeePerGas: tip,
             });
-            last = { fee: numberToHex(fee), tip: numberToHex(tip), hash: keccak256(raw), raw };
-            await this.#write({ flight: { ...flight, attempts: [...flight.attempts, last] } });
+            last = { fee: numberToHex(fee), tip: numberToHex(tip), hash: keccak256(raw), raw, refusal };
+            flight = { ...flight, attempts: [...flight.attempts, last] };
+            await this.#write({ flight });
         }
         try {
             await sendRawTransaction(client, { serializedTransaction: last.raw });
         }
         catch (error) {
+            const said = error.details ?? String(error);
             // What the next look finds out.
-            if (!/already known|nonce too low/i.test(`${error.details} ${error}`))
+            if (/already known|nonce too low/i.test(`${said} ${error}`))
+                return;
+            // The call is in the pool after all.
+            if (refusal && said.includes('replacement transaction underpriced'))
+                return;
+            // Of more gas than a block has, a node may name the price first.
+            const isForGood = REFUSED_FOR_GOOD.test(said) || (BigInt(flight.call.gas) > gasLimit && /exceeds the configured cap/.test(said));
+            if (refusal || !isForGood)
                 throw error;
+            if (this.#carriesMessages(flight)) {
+                // The fault is not theirs, and they count once: the next call packs them anew.
+                await this.#write({ landed: [] });
+                throw error;
+            }
+            await this.#send(client, account, flight, said);
         }
     }
     async #settle(client, account, flight, receipt) {
         const { ids } = flight;
+        const reason = flight.attempts.find(({ hash }) => hash === receipt.transactionHash)?.refusal;
+        if (reason) {
+            await this.#write({ landed: ids });
+            return ids.map((id) => ({ id, outcome: 'refused', code: 0, transactionHash: receipt.transactionHash, reason }));
+        }
         const hasSucceeded = receipt.status === 'success';
         const hadAllGas = BigInt(flight.call.gas) >= TRANSACTION_GAS_MAX;
         if (!hasSucceeded && this.#carriesMessages(flight) && (ids.length > 1 || !hadAllGas)) {
@@ -272,7 +317,7 @@ export class Outbox {
         }
     }
 }
-const bytes = (hex) => (hex.length - 2) / 2;
+const padded = (hex) => 32 * Math.ceil(bytes(hex) / 32);
 /** The transaction of the first entries, and which they are. */
 function nextOf(entries) {
     const [first] = entries;
@@ -284,10 +329,10 @@ function nextOf(entries) {
     const messages = [];
     let size = 0;
     for (const [id, entry] of entries) {
-        if ('call' in entry)
+        if ('call' in entry || faultOf(entry))
             break;
         const message = messageFromJson(entry.message);
-        size += bytes(message.payload) + bytes(message.signature);
+        size += padded(message.payload) + padded(message.signature);
         if (size > BATCH_BYTES_MAX && ids.length > 0)
             break;
         ids.push(id);

@@ -10,6 +10,8 @@ What holds, also when power fails:
 - The next entry goes out when the one before has its receipt; messages that follow each other share a transaction. One that the chain
   refuses for now, since its thing is not registered yet or its clock is ahead, goes again after `FIRST_PAUSE_S`, and later each time,
   and holds up no others.
+- A call that a node refuses for good is signed, and may still come into a block. So an empty transaction goes out with its nonce, and
+  the receipt says which of the two counts.
 
 The account should send nothing else meanwhile. The node's word is taken for receipts and nonces: ask one of your own.
 """
@@ -31,15 +33,13 @@ from web3.types import TxReceipt
 
 from .connection import TRANSACTION_GAS_MAX, PervadeWeb3, with_margin
 from .device import THINGS_ADDRESS, Message
+from .entries import EMPTY_GAS, call_entry, checked, message_entry
 
 ENTRIES_MAX = 100_000
 """Entries that an outbox holds: a message a second for a day."""
 
-PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX = 24 << 10, 1024
-"""What the chain takes of a message."""
-
 BATCH_MESSAGES_MAX, BATCH_BYTES_MAX = 100, 96 << 10
-"""Messages of a transaction, and bytes of their payloads and signatures; nodes take 128 KiB in all."""
+"""Messages of a transaction, and bytes of their payloads and signatures in whole words; nodes take 128 KiB in all."""
 
 FIRST_PAUSE_S = 60
 """Seconds until a message that is refused for now goes again; twice as many after each further refusal."""
@@ -56,6 +56,10 @@ SEEN_BEFORE = 2
 FAILED = 3, -32000
 """Codes of JSON-RPC's errors for a call that reverts, and for one that fails in another way."""
 
+REFUSED_FOR_GOOD = (
+    "oversized data", "gas limit too high", "exceeds block gas limit", "intrinsic gas too low", "floor data gas cost", "rlp: ")
+"""What nodes say of a transaction that neither time nor money mends."""
+
 
 class OutboxFull(Exception):
     """Nothing was kept: too many entries wait."""
@@ -64,20 +68,23 @@ class OutboxFull(Exception):
 @dataclass(frozen=True)
 class Delivery:
     """An entry that has left. `outcome`: "done"; "reverted", for what was executed and failed; "refused", for a message that the chain
-    will never take, with the `code` of `IThings.publishBatch`; or "unknown", for a call that was sent, and of which nobody can say any
-    more whether it was executed: the node no longer has the blocks since then, or the account or the chain is another one.
-    `transaction` carried it, or was the last that should."""
+    will never take, with the `code` of `IThings.publishBatch`, or for a call that was not executed and never will be, with a `reason`; or
+    "unknown", for a call that was sent, and of which nobody can say any more whether it was executed: the node no longer has the blocks
+    since then, or the account or the chain is another one. `transaction` carried it, took its place, or was the last that should carry
+    it; zeros if there was none."""
 
     id: int
     outcome: str
     code: int
     transaction: str
+    reason: str = ""
 
 
 class Outbox:
     """A durable queue of messages and calls in a file, which one process uses at a time."""
 
     def __init__(self, file: str | Path) -> None:
+        self._given_up: list[int] = []
         self._file = sqlite3.connect(file, isolation_level=None)
         # Every commit is on disk when it returns, the journal's removal included.
         self._file.executescript("""
@@ -97,15 +104,23 @@ class Outbox:
         return self._file.execute("SELECT count(*) FROM entries").fetchone()[0]
 
     def put(self, message: Message) -> int:
-        """Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up."""
-        if len(message.payload) > PAYLOAD_BYTES_MAX or len(message.signature) > SIGNATURE_BYTES_MAX:
-            raise ValueError(f"a payload has at most {PAYLOAD_BYTES_MAX} bytes")
-        return self._put({"message": str(message)})
+        """Keeps a message until it is on the chain. Its number is answered when it is on disk; numbers go up. `ValueError`: no chain
+        takes it."""
+        return self._put(message_entry(message))
 
     def put_call(self, to: str, data: str, value: int = 0, gas: int | None = None) -> int:
         """The same for a call of a contract: its address, and what `contract.encode_abi` gives. Without `gas` it is estimated when its
         turn comes."""
-        return self._put({"to": to, "data": data, "value": value, "gas": gas})
+        return self._put(call_entry(to, data, value, gas))
+
+    def give_up(self) -> int | None:
+        """Gives up the call that is on its way, such as one that the account cannot pay for, and answers its number; `None` if there is
+        none. The next `deliver` of this object says whether it was in time: "refused"."""
+        flight = self._flight()
+        if flight is None or self._carries_messages(flight):
+            return None
+        self._given_up = flight["ids"]
+        return flight["ids"][0]
 
     def _put(self, entry: dict[str, Any]) -> int:
         if len(self) >= ENTRIES_MAX:
@@ -119,7 +134,9 @@ class Outbox:
         while True:
             flight = self._flight()
             if flight is None:
-                if not self._send_next(w3, account):
+                if faulty := self._drop_faulty():
+                    yield faulty
+                elif not self._send_next(w3, account):
                     return
                 continue
             # The nonce first: if it is used and there is no receipt afterwards, somebody else has used it.
@@ -134,7 +151,7 @@ class Outbox:
                 yield from self._settle(w3, account, flight, receipt)
             elif not is_used and not is_other_chain and sender == account.address:
                 time.sleep(period)
-                self._send(w3, account, flight)
+                self._send(w3, account, flight, "given up" if flight["ids"] == self._given_up else "")
             elif self._carries_messages(flight) or is_used and _first_block(w3) <= flight.get("block", 0) + 1:
                 # Messages count once. A call goes again only if it is in none of the blocks since it was sent, and can be in no other.
                 self._land([])
@@ -142,6 +159,14 @@ class Outbox:
                 self._land(flight["ids"])
                 for id in flight["ids"]:
                     yield Delivery(id, "unknown", 0, flight["attempts"][-1]["hash"])
+
+    def _drop_faulty(self) -> Delivery | None:
+        """The first entry, if it is of an older file and no chain takes it."""
+        for id, entry in self._first(1):
+            if reason := _fault(entry):
+                self._land([id])
+                return Delivery(id, "refused", 0, "0x" + "00" * 32, reason)
+        return None
 
     def _send_next(self, w3: PervadeWeb3, account: LocalAccount) -> bool:
         """Sends the first entries. False: there are none."""
@@ -153,7 +178,7 @@ class Outbox:
                     question = {"from": account.address, "to": call["to"], "data": call["data"], "value": call["value"]}
                     call["gas"] = with_margin(w3.eth.estimate_gas(question))
                 except (ContractLogicError, Web3RPCError) as error:
-                    if isinstance(error, Web3RPCError) and _code(error) not in FAILED:
+                    if isinstance(error, Web3RPCError) and _said(error).get("code") not in FAILED:
                         raise
                     if len(ids) > 1:
                         # More gas than a transaction may have: fewer at once.
@@ -173,31 +198,53 @@ class Outbox:
             "ids": ids, "nonce": nonce, "call": call, "attempts": [], "sender": account.address, "block": head["number"],
             "timestamp": head["timestamp"]})
 
-    def _send(self, w3: PervadeWeb3, account: LocalAccount, flight: dict[str, Any]) -> None:
+    def _send(self, w3: PervadeWeb3, account: LocalAccount, flight: dict[str, Any], refusal: str = "") -> None:
         """Signs, keeps, sends: in this order. Later the same bytes again; or, if gas has become too dear for them, the same call with
-        the same nonce at a higher price."""
-        attempts, tip = flight["attempts"], w3.eth.max_priority_fee
-        fee = 2 * w3.eth.get_block("latest")["baseFeePerGas"] + tip
+        the same nonce at a higher price. From a `refusal` on, an empty transaction takes the call's place."""
+        attempts, tip, head = flight["attempts"], w3.eth.max_priority_fee, w3.eth.get_block("latest")
+        fee = 2 * head["baseFeePerGas"] + tip
         last = attempts[-1] if attempts else None
-        if last is None or fee > last["fee"] and fee >= 2 * last["fee"]:
+        earlier = last.get("refusal", "") if last else ""
+        refusal = earlier or refusal
+        if last is None or refusal != earlier or fee > last["fee"] and fee >= 2 * last["fee"]:
+            call = {"to": account.address, "value": 0, "gas": EMPTY_GAS} if refusal else flight["call"]
             if last is not None:
                 # Pools take another one in its place only if the tip is higher, too.
                 tip = min(fee, max(tip, 2 * last["tip"], 1))
             signed = account.sign_transaction({
                 "type": 2, "chainId": w3.eth.chain_id, "nonce": flight["nonce"], "maxFeePerGas": fee, "maxPriorityFeePerGas": tip,
-                **flight["call"]})
+                **call})
             last = {"fee": fee, "tip": tip, "hash": signed.hash.to_0x_hex(), "raw": signed.raw_transaction.to_0x_hex()}
+            if refusal:
+                last["refusal"] = refusal
             attempts.append(last)
             self._file.execute("INSERT OR REPLACE INTO flight VALUES (0, ?)", [json.dumps(flight)])
         try:
             w3.eth.send_raw_transaction(last["raw"])
         except Web3RPCError as error:
             # What the next look finds out.
-            if not any(known in str(error) for known in ("already known", "nonce too low")):
+            if any(known in str(error) for known in ("already known", "nonce too low")):
+                return
+            if refusal and "replacement transaction underpriced" in str(error):
+                return  # the call is in the pool after all
+            # Of more gas than a block has, a node may name the price first.
+            is_for_good = any(words in str(error) for words in REFUSED_FOR_GOOD) or (
+                flight["call"]["gas"] > head["gasLimit"] and "exceeds the configured cap" in str(error))
+            if refusal or not is_for_good:
                 raise
+            if self._carries_messages(flight):
+                # The fault is not theirs, and they count once: the next call packs them anew.
+                self._land([])
+                raise
+            self._send(w3, account, flight, _said(error).get("message") or str(error))
 
     def _settle(self, w3: PervadeWeb3, account: LocalAccount, flight: dict[str, Any], receipt: TxReceipt) -> Iterator[Delivery]:
         ids, succeeded = flight["ids"], receipt["status"] == 1
+        for attempt in flight["attempts"]:
+            if "refusal" in attempt and attempt["hash"] == receipt["transactionHash"].to_0x_hex():
+                self._land(ids)
+                yield Delivery(ids[0], "refused", 0, attempt["hash"], attempt["refusal"])
+                return
         had_all_gas = flight["call"]["gas"] >= TRANSACTION_GAS_MAX
         if not succeeded and self._carries_messages(flight) and (len(ids) > 1 or not had_all_gas):
             # Out of gas: with all that a transaction may have; and if it had that, fewer at once.
@@ -256,13 +303,13 @@ def _next(w3: PervadeWeb3, entries: list[tuple[int, dict[str, Any]]]) -> tuple[l
     """The transaction of the first entries, and which they are."""
     first, call = entries[0]
     if "message" not in call:
-        return [first], call
+        return [first], checked(call)
     ids, messages, size = [], [], 0
     for id, entry in entries:
-        if "message" not in entry:
+        if "message" not in entry or _fault(entry):
             break
         message = Message.parse(entry["message"])
-        size += len(message.payload) + len(message.signature)
+        size += sum(len(part) + -len(part) % 32 for part in (message.payload, message.signature))
         if size > BATCH_BYTES_MAX and ids:
             break
         ids.append(id)
@@ -276,8 +323,16 @@ def _first_block(w3: PervadeWeb3) -> int:
     return int(found["receipts"]["oldestBlock"], 16)
 
 
-def _code(error: Web3RPCError) -> int | None:
-    return ((error.rpc_response or {}).get("error") or {}).get("code")
+def _fault(entry: dict[str, Any]) -> str | None:
+    try:
+        checked(entry)
+    except ValueError as error:
+        return str(error)
+    return None
+
+
+def _said(error: Web3RPCError) -> Any:
+    return (error.rpc_response or {}).get("error") or {}
 
 
 def _receipt(w3: PervadeWeb3, attempts: list[dict[str, Any]]) -> TxReceipt | None:
