@@ -1,5 +1,5 @@
 // `pervade-client/light`: asks an untrusted node, and returns only what is proved.
-import { LimitExceededRpcError, encodeFunctionData, getAddress, numberToHex } from 'viem';
+import { BaseError, LimitExceededRpcError, encodeFunctionData, getAddress, numberToHex } from 'viem';
 import { ProofError, advance, checking, headerOf, hex, namedPowers, } from './certificates.js';
 import { contractDatabaseAbi } from './interfaces.js';
 import { rowSlots, verifyAccount, verifyReceipt, verifyRow, word, } from './proofs.js';
@@ -10,6 +10,8 @@ const DATABASE_ADDRESS = '0x0000000000000000000000000000000000007102';
 /** The contract with the hashes of recent blocks (EIP-2935). */
 const HISTORY_ADDRESS = '0x0000F90827F1C53a10cb7A02335B175320002935';
 const HISTORY_BLOCKS = 8191n;
+/** Code of JSON-RPC's error for what a node no longer keeps. */
+const PRUNED = 4444;
 /** Methods reject with `ProofError` for a forged answer. */
 export class LightClient {
     #ask;
@@ -21,12 +23,13 @@ export class LightClient {
     /** Starts at the trusted block, and follows to the head. */
     static async begin(client, { chainId, genesisHash, checkpoint = genesisHash }) {
         const ask = (method, ...params) => client.request({ method, params });
-        const header = await headerOf(await ask('pervade_getCommitCertificate', { blockHash: checkpoint }));
-        if (header.hash !== hex(checkpoint))
-            throw new ProofError('header', 'it does not have the trusted hash');
-        const number = numberToHex(header.number);
-        const [change] = await ask('pervade_getValidatorChanges', number, number);
-        const validators = change?.nextValidators ?? (await ask('pervade_getValidators', number)).validators;
+        const [header, validators] = await trustedBlock(ask, checkpoint).catch((cause) => {
+            const isPruned = cause.walk?.((one) => one.code === PRUNED);
+            if (!isPruned && !/header (for hash )?not found/.test(cause.message))
+                throw cause;
+            throw new BaseError(`the node does not have the trusted block ${checkpoint}: it has pruned it, is behind, or is on another chain. ` +
+                'Ask a node that has the block, or begin at a newer checkpoint', { cause });
+        });
         const light = new LightClient(ask, { chainId, genesisHash, header, powers: await namedPowers(header, validators) });
         await light.follow();
         return light;
@@ -124,4 +127,13 @@ export class LightClient {
         }
         return state.header.hash === target.hash ? state : advance(state, block);
     }
+}
+/** Its header, and the validators that the node names for the next block. */
+async function trustedBlock(ask, hash) {
+    const header = await headerOf(await ask('pervade_getCommitCertificate', { blockHash: hash }));
+    if (header.hash !== hex(hash))
+        throw new ProofError('header', 'it does not have the trusted hash');
+    const number = numberToHex(header.number);
+    const [change] = await ask('pervade_getValidatorChanges', number, number);
+    return [header, change?.nextValidators ?? (await ask('pervade_getValidators', number)).validators];
 }

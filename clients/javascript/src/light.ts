@@ -1,5 +1,5 @@
 // `pervade-client/light`: asks an untrusted node, and returns only what is proved.
-import { LimitExceededRpcError, encodeFunctionData, getAddress, numberToHex, type Address, type Client, type Hex } from 'viem';
+import { BaseError, LimitExceededRpcError, encodeFunctionData, getAddress, numberToHex, type Address, type Client, type Hex } from 'viem';
 import {
   ProofError, advance, checking, headerOf, hex, namedPowers, type CertifiedHeader, type Header, type LightState, type Validator,
 } from './certificates.js';
@@ -17,6 +17,8 @@ const DATABASE_ADDRESS = '0x0000000000000000000000000000000000007102';
 /** The contract with the hashes of recent blocks (EIP-2935). */
 const HISTORY_ADDRESS = '0x0000F90827F1C53a10cb7A02335B175320002935';
 const HISTORY_BLOCKS = 8191n;
+/** Code of JSON-RPC's error for what a node no longer keeps. */
+const PRUNED = 4444;
 
 type Ask = <T>(method: string, ...params: unknown[]) => Promise<T>;
 
@@ -39,11 +41,15 @@ export class LightClient {
   /** Starts at the trusted block, and follows to the head. */
   static async begin(client: Pick<Client, 'request'>, { chainId, genesisHash, checkpoint = genesisHash }: TrustAnchor): Promise<LightClient> {
     const ask: Ask = (method, ...params) => client.request({ method, params } as never);
-    const header = await headerOf(await ask('pervade_getCommitCertificate', { blockHash: checkpoint }));
-    if (header.hash !== hex(checkpoint)) throw new ProofError('header', 'it does not have the trusted hash');
-    const number = numberToHex(header.number);
-    const [change] = await ask<CertifiedHeader[]>('pervade_getValidatorChanges', number, number);
-    const validators = change?.nextValidators ?? (await ask<{ validators: Validator[] }>('pervade_getValidators', number)).validators;
+    const [header, validators] = await trustedBlock(ask, checkpoint).catch((cause: BaseError) => {
+      const isPruned = cause.walk?.((one) => (one as { code?: number }).code === PRUNED);
+      if (!isPruned && !/header (for hash )?not found/.test(cause.message)) throw cause;
+      throw new BaseError(
+        `the node does not have the trusted block ${checkpoint}: it has pruned it, is behind, or is on another chain. ` +
+          'Ask a node that has the block, or begin at a newer checkpoint',
+        { cause },
+      );
+    });
     const light = new LightClient(ask, { chainId, genesisHash, header, powers: await namedPowers(header, validators) });
     await light.follow();
     return light;
@@ -143,4 +149,13 @@ export class LightClient {
     }
     return state.header.hash === target.hash ? state : advance(state, block);
   }
+}
+
+/** Its header, and the validators that the node names for the next block. */
+async function trustedBlock(ask: Ask, hash: Hex): Promise<[Header, Validator[]]> {
+  const header = await headerOf(await ask('pervade_getCommitCertificate', { blockHash: hash }));
+  if (header.hash !== hex(hash)) throw new ProofError('header', 'it does not have the trusted hash');
+  const number = numberToHex(header.number);
+  const [change] = await ask<CertifiedHeader[]>('pervade_getValidatorChanges', number, number);
+  return [header, change?.nextValidators ?? (await ask<{ validators: Validator[] }>('pervade_getValidators', number)).validators];
 }

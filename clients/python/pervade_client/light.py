@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -20,7 +21,7 @@ LOG_BLOCKS_MAX = 1000
 _DATABASE_ADDRESS = "0x0000000000000000000000000000000000007102"
 # The contract with the hashes of recent blocks (EIP-2935).
 _HISTORY_ADDRESS, _HISTORY_BLOCKS = "0x0000F90827F1C53a10cb7A02335B175320002935", 8191
-_LIMIT_EXCEEDED = -32005
+_LIMIT_EXCEEDED, _PRUNED = -32005, 4444
 
 
 class LightClient:
@@ -30,12 +31,15 @@ class LightClient:
     def __init__(self, w3: Web3, chain_id: int, genesis_hash: str | bytes, checkpoint: str | bytes | None = None) -> None:
         self._w3 = w3
         trusted = HexBytes(checkpoint or genesis_hash)
-        header = Header.of(self._ask("pervade_getCommitCertificate", {"blockHash": encode_hex(trusted)}))
-        if header.hash != trusted:
-            raise ProofError("header", "it does not have the trusted hash")
-        number = hex(header.number)
-        changes = self._ask("pervade_getValidatorChanges", number, number)
-        validators = changes[0]["nextValidators"] if changes else self._ask("pervade_getValidators", number)["validators"]
+        try:
+            header, validators = self._trusted_block(trusted)
+        except Web3RPCError as error:
+            said: Any = (error.rpc_response or {}).get("error") or {}
+            if said.get("code") != _PRUNED and not re.search("header (for hash )?not found", str(error)):
+                raise
+            raise Web3RPCError(
+                f"the node does not have the trusted block {encode_hex(trusted)} ({said.get('message')}): it has pruned it, is behind, or is "
+                "on another chain. Ask a node that has the block, or begin at a newer checkpoint", error.rpc_response) from error
         self._start = self._state = LightState(chain_id, bytes(HexBytes(genesis_hash)), header, named_powers(header, validators))
         self.follow()
 
@@ -93,6 +97,15 @@ class LightClient:
                 raise ProofError("log", f"transaction {encode_hex(transaction)} has no such log in the requested blocks")
             found[receipt.block, receipt.index] = receipt.logs
         return [log for position in sorted(found) for log in found[position] if matches(log)], last + 1
+
+    def _trusted_block(self, trusted: bytes) -> tuple[Header, Any]:
+        """Its header, and the validators that the node names for the next block."""
+        header = Header.of(self._ask("pervade_getCommitCertificate", {"blockHash": encode_hex(trusted)}))
+        if header.hash != trusted:
+            raise ProofError("header", "it does not have the trusted hash")
+        number = hex(header.number)
+        changes = self._ask("pervade_getValidatorChanges", number, number)
+        return header, changes[0]["nextValidators"] if changes else self._ask("pervade_getValidators", number)["validators"]
 
     def _listed(self, query: dict[str, Any], first: int, last: int) -> tuple[set[bytes], int]:
         """Transactions that the node lists, and the last block read. Halves a range that exceeds the node's limits."""
