@@ -1,5 +1,7 @@
 // clients/javascript against a development node: what a device says, from its key to a contract's row.
-import { appendFileSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -10,6 +12,7 @@ import { generatePrivateKey, mnemonicToAccount, privateKeyToAccount } from 'viem
 import {
   Device, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, p256Key, pervadeActions, secp256k1Key, thingsAbi,
 } from 'pervade-client';
+import { LightClient } from 'pervade-client/light';
 import { Outbox } from 'pervade-client/outbox';
 import { MNEMONIC, assert, endpoints, finish, step } from './report.mjs';
 import { compile } from './solidity.mjs';
@@ -431,12 +434,141 @@ await step('an outbox writes its file anew, and numbers go on', async () => {
   const left = await collect(box.deliver({ client: reader, account, pollingInterval: 10 }));
   assert.deepEqual(left.map(({ id }) => id), ids);
   assert.ok(readFileSync(path).length < before / 3);
+  await assert.rejects(Outbox.open(path), /in use/);
   await box.close();
   box = await Outbox.open(path);
   assert.equal(await box.put(message), 1_051);
   await box.close();
   writeFileSync(path, `{"put":1,"entry":{"mess\n${readFileSync(path, 'utf8')}`);
-  await assert.rejects(Outbox.open(path), /damaged at byte 0/);
+  // The first try leaves no lock behind.
+  for (const _ of [1, 2]) await assert.rejects(Outbox.open(path), /damaged at byte 0/);
+});
+
+const FRIEND = '0x32953f69bd9bfF63b4B3798265fB0721290E1695';
+const DATA_BYTES_MAX = (128 << 10) - 256;
+const plain = { to: FRIEND, data: '0x' };
+const wordsOf = async (...all) => (await outcomesOf(...all)).map(([, outcome]) => outcome);
+const friendsBalance = () => reader.getBalance({ address: FRIEND });
+const refusal = (words, code = -32000) => Object.assign(new Error(words), { code });
+
+await step('an outbox keeps nothing that no chain takes', async () => {
+  const [box, message] = [await Outbox.open(join(folder, 'faulty')), await (await registered('faulty')).sign('1')];
+  for (const [words, wrong] of [
+    [/to must/, { to: '0x1234' }], [/checksum/, { to: FRIEND.replace('E', 'e') }], [/data/, { data: '0x123' }], [/data/, { data: '0xzz' }],
+    [/at most/, { data: `0x${'00'.repeat(DATA_BYTES_MAX + 1)}` }], [/value/, { value: -1n }], [/value/, { value: 1n << 256n }],
+    [/value/, { value: 0.5 }], [/from 21050/, { data: '0x0012', gas: 21_049n }], [/gas/, { gas: 10n ** 9n + 1n }],
+  ]) assert.throws(() => box.putCall({ ...plain, ...wrong }), words);
+  for (const [name, wrong] of Object.entries({ thing: '0x12', mappingId: undefined, payload: 'text', sequence: 1n << 64n, observedAtMs: -1n })) {
+    assert.throws(() => box.put({ ...message, [name]: wrong }), new RegExp(name));
+  }
+  assert.equal(box.size, 0);
+  for (const right of [{ to: FRIEND.toLowerCase() }, { data: '0x0012', gas: 21_050n }, { data: `0x${'00'.repeat(DATA_BYTES_MAX)}` }]) {
+    await box.putCall({ ...plain, ...right });
+  }
+  assert.deepEqual(await wordsOf(box), ['done', 'done', 'done']);
+  await box.close();
+});
+
+await step('an outbox goes on after a call that the node refuses for good', async () => {
+  const [path, balance] = [join(folder, 'for good'), await friendsBalance()];
+  let box = await Outbox.open(path);
+  for (const gas of [(await reader.getBlock()).gasLimit + 1n, 10n ** 9n]) await box.putCall({ ...plain, value: 1n, gas });
+  await box.put(await (await registered('for-good')).sign('1'));
+  const emptyOneIsLost = (ask, [raw]) => (parseTransaction(raw).gas === 21_000n ? broken() : ask());
+  await assert.rejects(outcomesOf(box, changed({ eth_sendRawTransaction: emptyOneIsLost })), /no link/);
+  await box.close();
+  box = await Outbox.open(path);
+  const [first, second, third] = await collect(box.deliver({ client: reader, account, pollingInterval: 10 }));
+  assert.deepEqual([first.outcome, second.outcome, third.outcome, await friendsBalance()], ['refused', 'refused', 'done', balance]);
+  assert.match(first.reason, /gas limit/);
+  assert.equal((await reader.getTransaction({ hash: first.transactionHash })).to, account.address.toLowerCase());
+  await box.close();
+});
+
+await step("an outbox does not take a node's word that a call is refused", async () => {
+  for (const [isEarly, outcome] of [[true, 'done'], [false, 'refused']]) {
+    const [box, balance] = [await Outbox.open(join(folder, `lie ${outcome}`)), await friendsBalance()];
+    await box.putCall({ ...plain, value: 1n });
+    let kept;
+    const lie = async (ask, [raw]) => {
+      if (kept) return ask();
+      kept = raw;
+      if (isEarly) await ask();
+      throw refusal('intrinsic gas too low');
+    };
+    assert.deepEqual(await wordsOf(box, changed({ eth_sendRawTransaction: lie })), [outcome]);
+    await assert.rejects(reader.sendRawTransaction({ serializedTransaction: kept }), /nonce too low/);
+    assert.equal(await friendsBalance(), balance + BigInt(isEarly));
+    await box.close();
+  }
+});
+
+await step('an outbox keeps a call without funds until it is given up', async () => {
+  const box = await Outbox.open(join(folder, 'funds'));
+  await box.putCall({ ...plain, value: 1n << 200n });
+  await box.putCall(plain);
+  await assert.rejects(outcomesOf(box), /insufficient funds/);
+  assert.deepEqual([box.giveUp(), await wordsOf(box), box.giveUp()], [1, ['refused', 'done'], undefined]);
+  await box.close();
+});
+
+await step('an outbox goes on after faulty entries of an older file', async () => {
+  const [path, device] = [join(folder, 'older'), await registered('older')];
+  const messages = [await device.sign('1'), { ...(await device.sign('2')), thing: '0x12' }, await device.sign('3')];
+  const entries = [{ call: { to: '0x12', data: '0x', value: '0x0' } }, ...messages.map((one) => ({ message: messageToJson(one) }))];
+  writeFileSync(path, entries.map((entry, index) => `${JSON.stringify({ put: index + 1, entry })}\n`).join(''));
+  const box = await Outbox.open(path);
+  assert.deepEqual(await wordsOf(box), ['refused', 'done', 'refused', 'done']);
+  await box.close();
+});
+
+await step('an outbox packs no more messages than a node takes', async () => {
+  // Each is padded by 31 bytes twice.
+  const message = { ...(await (await registered('padded')).sign(new Uint8Array(897))), signature: toHex(new Uint8Array(65)) };
+  const box = await Outbox.open(join(folder, 'padded'));
+  for (let count = 0; count < 100; count += 1) await box.put(message);
+  assert.deepEqual(await wordsOf(box), Array(100).fill('refused'));
+  await box.close();
+});
+
+await step('an outbox is open once, and free when its process is killed', async () => {
+  const [path, link] = [join(folder, 'once'), join(folder, 'link')];
+  const program = `import { Outbox } from 'pervade-client/outbox';
+    globalThis.box = await Outbox.open(process.argv[1]);
+    console.log(await box.putCall(${JSON.stringify(plain)}));
+    process.stdin.resume();`;
+  const other = spawn(process.execPath, ['--input-type=module', '-e', program, path], { cwd: new URL('.', import.meta.url) });
+  try {
+    await once(other.stdout, 'data');
+    await assert.rejects(Outbox.open(path), /in use/);
+  } finally {
+    other.kill('SIGKILL');
+    await once(other, 'exit');
+  }
+  const box = await Outbox.open(path);
+  symlinkSync(path, link);
+  for (const name of [path, link]) await assert.rejects(Outbox.open(name), /in use/);
+  assert.equal(await box.putCall(plain), 2);
+  await box.close();
+  await assert.rejects(box.putCall(plain), /closed/);
+  await (await Outbox.open(link)).close();
+});
+
+await step('an outbox brings each once to two who deliver at once', async () => {
+  const [box, balance] = [await Outbox.open(join(folder, 'at once')), await friendsBalance()];
+  await box.putCall({ ...plain, value: 1n });
+  const slow = changed({ eth_estimateGas: (ask) => new Promise((resolve) => setTimeout(resolve, 500)).then(ask) });
+  assert.deepEqual((await Promise.all([wordsOf(box), wordsOf(box, slow)])).flat(), ['done']);
+  assert.equal(await friendsBalance(), balance + 1n);
+  await box.close();
+});
+
+await step('a light client says what to do without its trusted block', async () => {
+  const pruned = () => Promise.reject(refusal('pruned history unavailable', 4444));
+  for (const link of [reader, changed({ pervade_getCommitCertificate: pruned })]) {
+    const begun = LightClient.begin(link, { chainId, genesisHash: `0x${'07'.repeat(32)}` });
+    await assert.rejects(begun, /a node that has the block, or begin at a newer checkpoint/);
+  }
 });
 
 finish();

@@ -8,6 +8,7 @@ import tempfile
 import threading
 import time
 import traceback
+from dataclasses import replace
 from decimal import Decimal
 from unittest.mock import patch
 
@@ -21,9 +22,10 @@ from eth_utils import keccak
 from hexbytes import HexBytes
 from requests.exceptions import ConnectionError as NoLink
 from web3 import HTTPProvider
+from web3.exceptions import Web3RPCError
 
 from pervade_client import (
-    Delivery, Device, Ed25519Key, Message, Outbox, P256Key, Refused, Secp256k1Key, connect, thing_name)
+    Delivery, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, Refused, Secp256k1Key, connect, thing_name)
 from pervade_client.device import digest
 from pervade_client.keys import KEYS
 
@@ -446,6 +448,122 @@ def an_outbox_raises_the_tip_with_the_price():
             pass
     assert [one["maxPriorityFeePerGas"] for one in raw] == [0, 1, 1], raw
     assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == ["done"]
+
+
+def raises(kind, words, body):
+    try:
+        body()
+    except kind as error:
+        assert words in str(error), error
+    else:
+        raise AssertionError(f"no error about {words}")
+
+
+def outcomes_of(box, link=w3):
+    return [one.outcome for one in box.deliver(link, owner, period=0.01)]
+
+
+def refusal(words, code=-32000):
+    return Web3RPCError(words, {"error": {"code": code, "message": words}})
+
+
+FRIEND, DATA_BYTES_MAX = "0x32953f69bd9bfF63b4B3798265fB0721290E1695", (128 << 10) - 256
+
+
+@step
+def an_outbox_keeps_nothing_that_no_chain_takes():
+    box, message = Outbox(folder / "faulty"), device("faulty").sign("1")
+    for words, wrong in [
+        ("address", {"to": "0x1234"}), ("checksum", {"to": FRIEND.replace("E", "e")}), ("data", {"data": "0x123"}), ("data", {"data": "0xzz"}),
+        ("at most", {"data": "0x" + "00" * (DATA_BYTES_MAX + 1)}), ("value", {"value": -1}), ("value", {"value": 1 << 256}),
+        ("value", {"value": 0.5}), ("from 21050", {"data": "0x0012", "gas": 21_049}), ("gas", {"gas": 10**9 + 1}),
+    ]:
+        raises(ValueError, words, lambda: box.put_call(**{"to": FRIEND, "data": "0x", **wrong}))
+    for name, wrong in ("thing", bytes(33)), ("mapping_id", b""), ("sequence", 1 << 64), ("observed_at_ms", -1):
+        raises(ValueError, name, lambda: box.put(replace(message, **{name: wrong})))
+    assert len(box) == 0
+    box.put_call(FRIEND.lower(), "0x")
+    box.put_call(FRIEND, "0x0012", gas=21_050)
+    box.put_call(FRIEND, "0x" + "00" * DATA_BYTES_MAX)
+    assert outcomes_of(box) == ["done"] * 3
+
+
+@step
+def an_outbox_goes_on_after_a_call_that_the_node_refuses_for_good():
+    box, balance = Outbox(folder / "for good"), w3.eth.get_balance(FRIEND)
+    box.put_call(FRIEND, "0x", value=1, gas=w3.eth.get_block("latest")["gasLimit"] + 1)
+    box.put_call(FRIEND, "0x", value=1, gas=10**9)
+    box.put(device("for-good").sign("1"))
+
+    def empty_one_is_lost(ask, params):
+        if TypedTransaction.from_bytes(HexBytes(params[0])).as_dict()["gas"] == 21_000:
+            raise NoLink
+        return w3.eth.send_raw_transaction(params[0])
+
+    link = changed(eth_sendRawTransaction=empty_one_is_lost)
+    raises(NoLink, "", lambda: outcomes_of(box, link))
+    box.close()
+    first, *others = Outbox(folder / "for good").deliver(w3, owner, period=0.01)
+    assert ([one.outcome for one in (first, *others)], w3.eth.get_balance(FRIEND)) == (["refused", "refused", "done"], balance)
+    assert "gas limit" in first.reason and w3.eth.get_transaction(first.transaction)["to"] == owner.address
+
+
+@step
+def an_outbox_does_not_take_a_nodes_word_that_a_call_is_refused():
+    for is_early, outcome in (True, "done"), (False, "refused"):
+        box, balance, kept = Outbox(folder / f"lie {outcome}"), w3.eth.get_balance(FRIEND), []
+        box.put_call(FRIEND, "0x", value=1)
+
+        def lie(ask, params):
+            if kept:
+                return w3.eth.send_raw_transaction(params[0]).to_0x_hex()
+            kept.append(params[0])
+            if is_early:
+                ask()
+            raise refusal("intrinsic gas too low")
+
+        assert outcomes_of(box, changed(eth_sendRawTransaction=lie)) == [outcome]
+        raises(Web3RPCError, "nonce too low", lambda: w3.eth.send_raw_transaction(kept[0]))
+        assert w3.eth.get_balance(FRIEND) == balance + is_early
+
+
+@step
+def an_outbox_keeps_a_call_without_funds_until_it_is_given_up():
+    box = Outbox(folder / "funds")
+    box.put_call(FRIEND, "0x", value=1 << 200)
+    box.put_call(FRIEND, "0x")
+    raises(Web3RPCError, "insufficient funds", lambda: outcomes_of(box))
+    assert (box.give_up(), outcomes_of(box), box.give_up()) == (1, ["refused", "done"], None)
+
+
+@step
+def an_outbox_goes_on_after_faulty_entries_of_an_older_file():
+    box, sensor = Outbox(folder / "older"), device("older")
+    call = {"to": FRIEND, "data": "0x", "value": 0, "gas": None}
+    messages = sensor.sign("1"), replace(sensor.sign("2"), sequence=-1), sensor.sign("3")
+    for entry in {**call, "to": FRIEND.lower()}, {**call, "to": "0x12"}, *({"message": str(one)} for one in messages):
+        box._put(entry)
+    assert outcomes_of(box) == ["done", "refused", "done", "refused", "done"]
+
+
+@step
+def an_outbox_packs_no_more_messages_than_a_node_takes():
+    # Each is padded by 31 bytes twice.
+    box, message = Outbox(folder / "padded"), replace(device("padded").sign(bytes(897)), signature=bytes(65))
+    for _ in range(100):
+        box.put(message)
+    with patch("pervade_client.outbox.BATCH_BYTES_MAX", 1 << 20):
+        raises(Web3RPCError, "oversized", lambda: outcomes_of(box))
+    assert outcomes_of(box) == ["refused"] * 100
+
+
+@step
+def a_light_client_says_what_to_do_without_its_trusted_block():
+    def pruned(ask, params):
+        raise refusal("pruned history unavailable", 4444)
+
+    for link in w3, changed(pervade_getCommitCertificate=pruned):
+        raises(Web3RPCError, "a node that has the block, or begin at a newer checkpoint", lambda: LightClient(link, chain_id, bytes([7] * 32)))
 
 
 def main():
