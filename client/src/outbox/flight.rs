@@ -38,9 +38,16 @@ pub(super) struct Attempt {
     pub(super) raw: Bytes,
     /// Wei per gas for the block's beneficiary. Missing in older files: none.
     pub(super) tip: Option<u128>,
+    /// Set if it is an empty transaction that is to take the call's place.
+    pub(super) is_cancellation: Option<bool>,
 }
 
 impl Flight {
+    /// Whether an empty transaction has taken the call's place.
+    pub(super) fn is_given_up(&self) -> bool {
+        self.attempts.last().is_some_and(|last| last.is_cancellation.is_some())
+    }
+
     pub(super) fn encoded(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.length());
         self.encode(&mut bytes);

@@ -14,6 +14,8 @@
 //! - **In order.** The next entry goes out when the one before has its receipt. Messages that follow each other share a
 //!   transaction. One that the chain refuses for now, since its thing is not registered yet or its clock is ahead, goes again after
 //!   [`FIRST_PAUSE_S`], and later each time, and holds up no others.
+//! - **Nothing blocks it for ever.** A call that a node refuses for good is signed, and may still come into a block. So an empty
+//!   transaction goes out with its nonce, and the receipt says which of the two counts.
 //!
 //! A node that hides a receipt while it shows the account's nonce can make a transaction go out twice: ask one's own node, or
 //! one of several. It cannot invent a receipt.
@@ -34,7 +36,7 @@ use crate::{
     },
 };
 use alloc::vec::Vec;
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolEvent;
 use core::time::Duration;
 use entry::Entry;
@@ -50,7 +52,7 @@ pub const FIRST_PAUSE_S: u64 = 60;
 pub const REFUSALS_MAX: u8 = 11;
 /// Messages of one transaction: with mappings they take some 10 million gas, of the 16.7 that a transaction may use.
 const BATCH_MESSAGES_MAX: usize = 100;
-/// Bytes of payload and signatures of one transaction; nodes take 128 KiB in all.
+/// Bytes of payloads and signatures of one transaction, in whole words; nodes take 128 KiB in all.
 const BATCH_BYTES_MAX: usize = 96 << 10;
 /// Codes of messages that the chain may take later: their thing is not registered yet, or they are from the future.
 const REFUSED_FOR_NOW: [u16; 2] = [1, 3];
@@ -58,6 +60,19 @@ const REFUSED_FOR_NOW: [u16; 2] = [1, 3];
 const SEEN_BEFORE: u16 = 2;
 /// Codes of JSON-RPC's errors for a call that reverts, and for one that fails in another way.
 const FAILED: [i32; 2] = [3, -32_000];
+/// Input of a call, bytes: the other fields of a transaction need less than 256.
+pub const INPUT_BYTES_MAX: usize = (128 << 10) - 256;
+/// Gas of a transaction that does nothing.
+const EMPTY_GAS: u64 = 21_000;
+/// What nodes say of a transaction that neither time nor money mends.
+const REFUSED_FOR_GOOD: [&str; 6] = [
+    "oversized data",
+    "gas limit too high",
+    "exceeds block gas limit",
+    "intrinsic gas too low",
+    "floor data gas cost",
+    "max initcode size exceeded",
+];
 /// Between two looks whether a file is free.
 const FILE_PERIOD: Duration = Duration::from_millis(20);
 
@@ -70,6 +85,8 @@ pub enum Outcome {
     Reverted,
     /// The chain will never take the message: a code of `IThings.publishBatch`.
     Refused(u16),
+    /// The call was not executed and never will be: a node refused it for good, or it was [given up](Outbox::give_up).
+    Cancelled,
     /// The call was sent, and nobody can say any more whether it was executed: the node no longer has the blocks since then, or the
     /// account or the chain is another one.
     Unknown,
@@ -138,8 +155,16 @@ impl Outbox {
     /// Keeps a call until it is on the chain. Its number is answered when it is on disk; numbers go up.
     ///
     /// # Errors
-    /// The outbox is full, or cannot be written.
+    /// The outbox is full, or cannot be written; no chain takes so long an input, or so little gas for it.
     pub fn put_call(&self, call: &Call) -> Result<u64, OutboxError> {
+        if call.input.len() > INPUT_BYTES_MAX {
+            return Err(OutboxError::TooLong);
+        }
+        // EIP-7623.
+        let least = call.input.iter().map(|byte| if *byte == 0 { 10 } else { 40 }).fold(EMPTY_GAS, u64::saturating_add);
+        if (1..least).contains(&call.gas_limit) {
+            return Err(OutboxError::TooLittleGas { least });
+        }
         self.store.put(&Entry::Call(call.clone()))
     }
 
@@ -221,6 +246,23 @@ impl Outbox {
         self.send_next(link, account).await
     }
 
+    /// Gives up the call that is on its way, such as one that the account cannot pay for; `false` if there is none.
+    /// [`Self::deliver`] then says whether that was in time: [`Outcome::Cancelled`].
+    ///
+    /// # Errors
+    /// As [`Self::deliver`].
+    pub async fn give_up<K: Key>(&mut self, link: &mut impl Link, account: &Account<K>) -> Result<bool, OutboxError> {
+        let is_own = |flight: &Flight| flight.origin.is_none_or(|origin| origin.sender == account.address());
+        let Some(mut flight) = self.store.flight()?.filter(is_own) else { return Ok(false) };
+        if self.carries_messages()? {
+            return Ok(false);
+        }
+        if !flight.is_given_up() {
+            self.sign(link, account, &mut flight, true)?;
+        }
+        self.submit(link, account, flight).await.map(|_| true)
+    }
+
     async fn send_next<K: Key>(&mut self, link: &mut impl Link, account: &Account<K>) -> Result<Progress, OutboxError> {
         let now = link.now();
         self.store.wake(now, now.saturating_add(pause(REFUSALS_MAX)), BATCH_MESSAGES_MAX)?;
@@ -265,21 +307,57 @@ impl Outbox {
         account: &Account<K>,
         mut flight: Flight,
     ) -> Result<Progress, OutboxError> {
+        let is_cancellation = flight.is_given_up();
+        self.sign(link, account, &mut flight, is_cancellation)?;
+        self.submit(link, account, flight).await
+    }
+
+    /// Keeps one more attempt: of the call, or of an empty transaction in its place.
+    fn sign<K: Key>(
+        &self,
+        link: &impl Link,
+        account: &Account<K>,
+        flight: &mut Flight,
+        is_cancellation: bool,
+    ) -> Result<(), OutboxError> {
         let mut fees = link.fees();
         if let Some(last) = flight.attempts.last() {
             // Pools take another one in its place only if the tip is higher, too.
             let tip = last.tip.unwrap_or_default().saturating_mul(2).max(1).max(fees.max_priority_fee_per_gas);
             fees.max_priority_fee_per_gas = tip.min(fees.max_fee_per_gas);
         }
-        let signed = account.sign(&flight.call, flight.nonce, fees).map_err(ClientError::from)?;
+        let empty = Call { to: account.address().into(), value: U256::ZERO, input: Bytes::new(), gas_limit: EMPTY_GAS };
+        let call = if is_cancellation { &empty } else { &flight.call };
+        let signed = account.sign(call, flight.nonce, fees).map_err(ClientError::from)?;
         flight.attempts.push(Attempt {
             max_fee: fees.max_fee_per_gas,
             hash: signed.hash,
-            raw: signed.raw.clone(),
+            raw: signed.raw,
             tip: Some(fees.max_priority_fee_per_gas),
+            is_cancellation: is_cancellation.then_some(true),
         });
-        self.store.launch(&flight)?;
-        link.submit(&signed.raw).await?;
+        self.store.launch(flight)
+    }
+
+    /// Sends the last attempt, and gives a call up that is refused for good.
+    async fn submit<K: Key>(
+        &mut self,
+        link: &mut impl Link,
+        account: &Account<K>,
+        mut flight: Flight,
+    ) -> Result<Progress, OutboxError> {
+        while let Some(last) = flight.attempts.last() {
+            let sent = link.submit(&last.raw).await;
+            let Err(ClientError::Refused { message, .. }) = &sent else { return Ok(sent.map(|()| Progress::Waiting)?) };
+            if flight.is_given_up() || !REFUSED_FOR_GOOD.iter().any(|words| message.contains(words)) {
+                sent?;
+            } else if self.carries_messages()? {
+                // The fault is not theirs, and they count once: the next call packs them anew.
+                self.store.land(&[], &[])?;
+                sent?;
+            }
+            self.sign(link, account, &mut flight, true)?;
+        }
         Ok(Progress::Waiting)
     }
 
@@ -295,8 +373,7 @@ impl Outbox {
         if fee > last.max_fee && fee >= last.max_fee.saturating_mul(2) {
             return self.send(link, account, flight).await;
         }
-        link.submit(&last.raw).await?;
-        Ok(Progress::Waiting)
+        self.submit(link, account, flight).await
     }
 
     /// Whether the transaction on its way does.
@@ -319,9 +396,11 @@ impl Outbox {
             let Some((ids, call)) = next_call(&entries) else { return Ok(Progress::Empty) };
             return self.send_first(link, account, ids, Call { gas_limit: TRANSACTION_GAS_MAX, ..call }).await;
         }
+        let is_cancelled = flight.attempts.iter().any(|one| one.hash == hash && one.is_cancellation.is_some());
         let (now, mut delivered, mut later) = (link.now(), Vec::new(), Vec::new());
         for (id, entry) in self.store.first(count)? {
             let outcome = match entry {
+                _ if is_cancelled => Outcome::Cancelled,
                 _ if !receipt.succeeded => Outcome::Reverted,
                 Entry::Call(_) => Outcome::Succeeded,
                 Entry::Message { message, refusals } => match refusal(receipt, &message) {
@@ -354,7 +433,8 @@ fn next_call(entries: &[(u64, Entry)]) -> Option<(Vec<u64>, Call)> {
     let (mut ids, mut messages, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
     for (id, entry) in entries {
         let Entry::Message { message, .. } = entry else { break };
-        bytes = bytes.saturating_add(message.payload.len()).saturating_add(message.signature.len());
+        let padded = [message.payload.len(), message.signature.len()].map(|length| length.next_multiple_of(32));
+        bytes = padded.into_iter().fold(bytes, usize::saturating_add);
         if bytes > BATCH_BYTES_MAX && !ids.is_empty() {
             break;
         }

@@ -30,9 +30,15 @@ pub enum OutboxError {
     /// It holds as much as it may.
     #[error("the outbox holds {ENTRIES_MAX} entries; deliver some before more are put")]
     Full,
-    /// The message is longer than the chain takes.
-    #[error("the message's payload or signature is longer than the chain takes")]
+    /// The message or the call is longer than the chain takes.
+    #[error("the message's payload or signature, or the call's input, is longer than the chain takes")]
     TooLong,
+    /// The call's gas does not pay for its input.
+    #[error("the call's gas limit must be at least {least}, or 0 to have it estimated")]
+    TooLittleGas {
+        /// What its input alone costs.
+        least: u64,
+    },
     /// Somebody else has it open.
     #[error("the outbox is in use")]
     InUse,

@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256, Bytes, Log};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_client::{
     Call, ClientError, Fees, ProofError, ProvedReceipt,
-    contracts::{IThings, addresses::THINGS_ADDRESS},
+    contracts::{IThings, addresses::THINGS_ADDRESS, limits::TRANSACTION_GAS_MAX},
     outbox::{Head, Link},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -192,6 +192,15 @@ impl Link for Ledger {
             let place = (transaction.recover_signer().unwrap(), transaction.nonce());
             if place.1 < ledger.next(place.0) {
                 return Err(refused(-32000, "nonce too low"));
+            }
+            if raw.len() > 128 << 10 {
+                return Err(refused(-32000, "oversized data"));
+            }
+            if transaction.gas_limit() > TRANSACTION_GAS_MAX {
+                return Err(refused(-32000, "transaction gas limit too high"));
+            }
+            if !transaction.value().is_zero() {
+                return Err(refused(-32000, "insufficient funds for gas * price + value"));
             }
             // As Pervade's pool has it: fee and tip are both higher.
             let is_underpriced = ledger.pool.get(&place).is_some_and(|old| {

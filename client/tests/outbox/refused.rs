@@ -1,8 +1,10 @@
-//! Messages that the chain refuses for now, and transactions with too little gas.
-use crate::{Disk, Ledger, deliver, put};
+//! Messages that the chain refuses for now, calls that it refuses for good, and transactions with too little gas.
+use crate::{Disk, Ledger, call, deliver, message, payer, put};
+use alloy_primitives::U256;
 use pervade_client::{
-    contracts::limits::TRANSACTION_GAS_MAX,
-    outbox::{FIRST_PAUSE_S, Outbox, Outcome, REFUSALS_MAX},
+    Call,
+    contracts::{IThings, limits::TRANSACTION_GAS_MAX},
+    outbox::{FIRST_PAUSE_S, INPUT_BYTES_MAX, Outbox, OutboxError, Outcome, REFUSALS_MAX},
 };
 
 fn outbox(messages: u64) -> Outbox {
@@ -67,4 +69,45 @@ async fn messages_that_ran_out_of_gas_go_again_with_all_that_there_is() {
     let (mut outbox, mut ledger) = (outbox(2), Ledger { gas_needed: TRANSACTION_GAS_MAX + 1, ..Ledger::default() });
     let delivered = deliver(&mut outbox, &mut ledger).await.unwrap();
     assert!(delivered.iter().all(|one| one.outcome == Outcome::Reverted));
+}
+
+#[test]
+fn a_call_that_no_chain_takes_is_not_kept() {
+    let put =
+        |bytes: usize, gas_limit| outbox(0).put_call(&Call { input: vec![1; bytes].into(), gas_limit, ..call(1) });
+    assert!(put(INPUT_BYTES_MAX, 0).is_ok() && put(2, 21_080).is_ok());
+    assert!(matches!(put(INPUT_BYTES_MAX + 1, 0), Err(OutboxError::TooLong)));
+    assert!(matches!(put(2, 21_079), Err(OutboxError::TooLittleGas { least: 21_080 })));
+}
+
+#[tokio::test]
+async fn a_call_that_is_refused_for_good_holds_up_nothing() {
+    let (mut outbox, mut ledger) = (outbox(0), Ledger { drops: true, ..Ledger::default() });
+    outbox.put_call(&Call { gas_limit: TRANSACTION_GAS_MAX + 1, ..call(1) }).unwrap();
+    outbox.put_call(&call(2)).unwrap();
+    let outcomes: Vec<_> = deliver(&mut outbox, &mut ledger).await.unwrap().iter().map(|one| one.outcome).collect();
+    assert_eq!((outcomes, ledger.arrived), (vec![Outcome::Cancelled, Outcome::Succeeded], vec![2]));
+}
+
+#[tokio::test]
+async fn a_call_that_is_given_up_is_cancelled_unless_it_comes_into_a_block_first() {
+    for (wei, outcome) in [(1, Outcome::Cancelled), (0, Outcome::Succeeded)] {
+        let (mut outbox, mut ledger) = (outbox(0), Ledger::default());
+        outbox.put_call(&call(1).with_value(U256::from(wei))).unwrap();
+        assert!(!outbox.give_up(&mut ledger, &payer()).await.unwrap(), "it is not on its way");
+        assert_eq!(outbox.deliver(&mut ledger, &payer()).await.is_ok(), wei == 0);
+        assert_eq!(outbox.give_up(&mut ledger, &payer()).await.is_ok(), wei == 1, "the other one is in the pool");
+        ledger.make_block();
+        assert_eq!(deliver(&mut outbox, &mut ledger).await.unwrap()[0].outcome, outcome);
+    }
+}
+
+#[tokio::test]
+async fn a_batch_is_no_larger_than_nodes_take_when_its_messages_are_padded() {
+    let (mut outbox, mut ledger) = (outbox(0), Ledger::default());
+    for number in 1..=100 {
+        let (payload, signature) = (vec![1; 897].into(), vec![1; 65].into());
+        outbox.put_message(&IThings::Message { payload, signature, ..message(number) }).unwrap();
+    }
+    assert_eq!(deliver(&mut outbox, &mut ledger).await.unwrap().len(), 100);
 }

@@ -52,6 +52,7 @@ fn tell(delivery: &Delivery) -> bool {
         Outcome::Succeeded => "published".to_owned(),
         Outcome::Reverted => "reverted".to_owned(),
         Outcome::Refused(code) => format!("refused (code {code} of IThings.publishBatch)"),
+        Outcome::Cancelled => "cancelled".to_owned(),
         Outcome::Unknown => "sent, and perhaps executed,".to_owned(),
     };
     println!("{outcome} by {}", delivery.transaction);
