@@ -23,7 +23,7 @@
 //!   network    Request ────────────────────────► Respond         a peer asks us
 //!   network    PeerHead, PeerGone                Report          a peer misbehaved
 //!   clock      Alarm ◄────────────────────────── SetAlarm        one alarm, moved at will
-//!   storage                                      StoreEquivocation   a validator signed twice
+//!   storage                                      StoreEquivocation  signed twice
 //!   signer     SignerBack                                        one elsewhere answers again
 //!   logs                                         Notice          for operators
 //! ```
