@@ -49,7 +49,8 @@ impl Node for Late {
                 let changes = self.changes.iter().filter(|(at, _)| (number(0)..=number(1)).contains(at));
                 json!(changes.map(|(_, change)| change).collect::<Vec<_>>())
             }
-            "pervade_getValidators" => json!({ "validators": self.world.first }),
+            "pervade_getValidators" if params[0] == json!("0x0") => json!({ "validators": self.world.first }),
+            "pervade_getValidators" => json!({ "validators": self.world.second }),
             "pervade_getReceiptProof" => {
                 let proof = self.world.receipt(1);
                 json!({
