@@ -347,3 +347,13 @@ fn worst_inputs_take_bounded_time_for_their_work() {
     }
     assert!(slowest < 200, "{slowest} ns for a unit of work, even without optimizations");
 }
+
+/// A decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4).
+#[test]
+fn a_number_in_cbor_takes_up_to_three_levels() {
+    use pervade_semantics::{cbor, json};
+    let number = json::parse(b"0.123456789012345678901234567891", 0).unwrap();
+    let written = cbor::write(&number);
+    assert_eq!(cbor::parse(&written, 3).unwrap(), number);
+    assert!(cbor::parse(&written, 2).unwrap_err().to_string().contains("nested"));
+}
