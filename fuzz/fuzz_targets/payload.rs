@@ -44,8 +44,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     if let Ok(value) = cbor::parse(bytes, DEPTH_MAX) {
         let written = cbor::write(&value);
-        // A number may be written three levels deep: a decimal fraction, its array, and a bignum in that.
-        let again = cbor::parse(&written, DEPTH_MAX + 3).expect("written by us");
+        let again = cbor::parse(&written, DEPTH_MAX).expect("written by us");
         assert_eq!(cbor::write(&again), written);
     }
     let _ = senml::parse_json(bytes, NOW_MS, &mut Counter::default());
