@@ -102,6 +102,9 @@ fn an_import_that_waits_for_more_input_can_be_ended() {
     });
     import(&ledger, BufReader::new(input), "-", None, Trust::Validators, &shutdown).1.unwrap();
     waits.join().unwrap();
+    // Whatever still waits for input does not keep the directory open.
+    drop(ledger);
+    drop(network::ledger(&network, dir.path()));
     // Open up to here: the import has not seen the end of its input.
     drop(output);
 }

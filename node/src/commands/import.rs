@@ -3,6 +3,7 @@
 //! ```text
 //!   reader thread: read, decode, recover senders ──(bounded)──► this thread: certificate, validate, execute, commit
 //! ```
+//! The reader may wait for input after the import has ended, so it must not hold the storage.
 use super::DataDirArgs;
 use crate::{
     NodeError,
@@ -10,7 +11,7 @@ use crate::{
     rlp_chain::{ChainReader, ChainRecord},
     shutdown::Shutdown,
 };
-use alloy_primitives::Bytes;
+use alloy_primitives::{B256, Bytes};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_storage::{RecoveredBlock, Storage};
@@ -131,11 +132,10 @@ fn import_all(
 ) -> Result<(), NodeError> {
     let (sender, batches) = sync_channel(BATCHES_WAITING);
     let reader = ChainReader::new(input, name);
-    let storage = ledger.storage().clone();
     let head = ledger.head().number();
     thread::Builder::new()
         .name("import-reader".into())
-        .spawn(move || read_batches(reader, &storage, head, &sender))
+        .spawn(move || read_batches(reader, head, &sender))
         .map_err(|e| NodeError::Stopped { part: "reading", reason: e.to_string() })?;
     let mut importer = Importer::new(ledger.clone(), trust);
     while !shutdown.has_begun() {
@@ -145,16 +145,21 @@ fn import_all(
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         };
-        imported.skipped += batch.skipped;
-        for block in batch.blocks {
+        for entry in batch.entries {
             if shutdown.has_begun() {
                 break;
             }
-            let (block, certificate) = block?;
-            let block = Arc::new(block);
-            importer.take(block.clone(), certificate.as_ref())?;
-            imported.blocks += 1;
-            progress.executed(&block);
+            match entry? {
+                Entry::Old { number, hash } => {
+                    check_same(number, hash, ledger.storage())?;
+                    imported.skipped += 1;
+                }
+                Entry::New { block, certificate } => {
+                    importer.take(block.clone(), certificate.as_ref())?;
+                    imported.blocks += 1;
+                    progress.executed(&block);
+                }
+            }
         }
         progress.read(batch.end);
     }
@@ -162,28 +167,26 @@ fn import_all(
     Ok(())
 }
 
-/// A new block with its certificate.
-type NewBlock = (RecoveredBlock, Option<Bytes>);
+/// A block of the file.
+enum Entry {
+    /// Not above the head.
+    Old { number: u64, hash: B256 },
+    /// To be executed.
+    New { block: Arc<RecoveredBlock>, certificate: Option<Bytes> },
+}
 
 /// A stretch of the file.
 struct Batch {
-    /// New blocks in order; the first error is the last entry that matters.
-    blocks: Vec<Result<NewBlock, NodeError>>,
-    /// Blocks that were there already.
-    skipped: u64,
+    /// Its blocks in order; the first error is the last entry that matters.
+    entries: Vec<Result<Entry, NodeError>>,
     /// Byte position after it.
     end: u64,
 }
 
 /// Reads to the end, an error, or until nobody takes batches any more.
-fn read_batches(
-    mut reader: ChainReader<impl BufRead>,
-    storage: &Storage,
-    head: u64,
-    sender: &SyncSender<Result<Batch, NodeError>>,
-) {
+fn read_batches(mut reader: ChainReader<impl BufRead>, head: u64, sender: &SyncSender<Result<Batch, NodeError>>) {
     loop {
-        let (batch, error) = read_batch(&mut reader, storage, head);
+        let (batch, error) = read_batch(&mut reader, head);
         let last = batch.is_none();
         if let Some(batch) = batch
             && sender.send(Ok(batch)).is_err()
@@ -201,43 +204,32 @@ fn read_batches(
     }
 }
 
-fn read_batch(
-    reader: &mut ChainReader<impl BufRead>,
-    storage: &Storage,
-    head: u64,
-) -> (Option<Batch>, Option<NodeError>) {
-    let (mut new, mut skipped, mut bytes, mut end) = (Vec::new(), 0, 0, 0);
+fn read_batch(reader: &mut ChainReader<impl BufRead>, head: u64) -> (Option<Batch>, Option<NodeError>) {
+    let (mut records, mut bytes, mut end) = (Vec::new(), 0, 0);
     let mut error = None;
-    while bytes < BATCH_BYTES && new.len() < BATCH_BLOCKS {
+    while error.is_none() && bytes < BATCH_BYTES && records.len() < BATCH_BLOCKS {
         match reader.next() {
             Some(Ok(record)) => {
                 bytes += record.bytes;
                 end = record.offset + record.bytes;
-                if record.block.header.number > head {
-                    new.push((record.block, record.certificate));
-                    continue;
-                }
-                match check_same(&record, storage) {
-                    Ok(()) => skipped += 1,
-                    Err(e) => error = Some(e),
-                }
+                records.push(record);
             }
             Some(Err(e)) => error = Some(e),
             None => break,
         }
-        if error.is_some() {
-            break;
-        }
     }
-    let recover = |(block, certificate)| Ok((Ledger::recover(block, &|_| None)?, certificate));
-    let blocks = new.into_par_iter().map(recover).collect();
-    ((end > 0).then_some(Batch { blocks, skipped, end }), error)
+    let entry = |ChainRecord { block, certificate, .. }| {
+        if block.header.number <= head {
+            return Ok(Entry::Old { number: block.header.number, hash: block.header.hash_slow() });
+        }
+        Ok(Entry::New { block: Arc::new(Ledger::recover(block, &|_| None)?), certificate })
+    };
+    let entries = records.into_par_iter().map(entry).collect();
+    ((end > 0).then_some(Batch { entries, end }), error)
 }
 
 /// A block that is not above the head must be the stored one.
-fn check_same(record: &ChainRecord, storage: &Storage) -> Result<(), NodeError> {
-    let number = record.block.header.number;
-    let hash = record.block.header.hash_slow();
+fn check_same(number: u64, hash: B256, storage: &Storage) -> Result<(), NodeError> {
     let stored = storage.block_hash(number)?;
     if stored == Some(hash) {
         return Ok(());
