@@ -14,8 +14,8 @@ fn main() {
     };
     println!("cargo::rustc-env=PERVADE_VERSION={} ({built_from}, {target})", env!("CARGO_PKG_VERSION"));
     if release && env::var("HOST").is_ok_and(|host| host == target) {
-        // Relocations as bitmaps need glibc 2.36, and folding equal functions needs lld.
-        for option in ["-Wl,-z,pack-relative-relocs", "-Wl,--icf=all"] {
+        // Relocations as bitmaps need glibc 2.36; folding equal functions, and equal ends of strings, needs lld.
+        for option in ["-Wl,-z,pack-relative-relocs", "-Wl,--icf=all", "-Wl,-O2"] {
             if is_linked_and_runs(option).unwrap_or(false) {
                 println!("cargo::rustc-link-arg-bins={option}");
             }
