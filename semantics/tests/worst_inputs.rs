@@ -348,12 +348,18 @@ fn worst_inputs_take_bounded_time_for_their_work() {
     assert!(slowest < 200, "{slowest} ns for a unit of work, even without optimizations");
 }
 
-/// A decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4).
+/// A decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4) are one value, and nothing more is.
 #[test]
-fn a_number_in_cbor_takes_up_to_three_levels() {
+fn a_number_in_cbor_is_read_at_the_deepest_level() {
     use pervade_semantics::{cbor, json};
-    let number = json::parse(b"0.123456789012345678901234567891", 0).unwrap();
-    let written = cbor::write(&number);
-    assert_eq!(cbor::parse(&written, 3).unwrap(), number);
-    assert!(cbor::parse(&written, 2).unwrap_err().to_string().contains("nested"));
+    let value = json::parse(b"[0.123456789012345678901234567891]", 1).unwrap();
+    let written = cbor::write(&value);
+    assert_eq!(cbor::parse(&written, 1).unwrap(), value);
+    assert!(cbor::parse(&written, 0).unwrap_err().to_string().contains("nested"));
+    // An array behind a number, and a fourth level in one.
+    let too_deep: [&[u8]; 2] = [&[0x82, 0xc2, 0x41, 1, 0x80], &[0x81, 0xc4, 0x82, 0, 0xc6, 0xc2, 0x41, 1]];
+    for bytes in too_deep {
+        assert!(cbor::parse(bytes, 2).is_ok());
+        assert!(cbor::parse(bytes, 1).unwrap_err().to_string().contains("nested"));
+    }
 }

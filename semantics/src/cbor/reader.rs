@@ -8,13 +8,14 @@ use alloy_primitives::hex;
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
 
-/// Reads one CBOR item. Arrays, maps and tags nest at most `depth_max` times.
+/// Reads one CBOR item. Arrays, maps and tags nest at most `depth_max` times; a number may be at any of these levels,
+/// however it is written.
 ///
 /// # Errors
 /// [`Error::MalformedPayload`] with the byte where it is not well-formed or breaks a rule of [this module](super);
 /// [`Error::LimitExceeded`] for nesting and for numbers.
 pub fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
-    let mut reader = Reader { bytes, at: 0, depth_max };
+    let mut reader = Reader { bytes, at: 0, depth_max, is_in_number: false };
     let value = reader.item(0)?;
     if reader.at < bytes.len() {
         return Err(Error::payload(reader.at, "bytes after the item"));
@@ -26,11 +27,15 @@ pub fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
 const BREAK: u8 = 0xff;
 /// Numbers in a key that is a path of LwM2M: object, instance, resource, and its instance.
 const PATH_NUMBERS_MAX: u64 = 4;
+/// Levels that a number may take: a decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4).
+const NUMBER_LEVELS_MAX: usize = 3;
 
 struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     depth_max: usize,
+    /// Below a tag that makes a number.
+    is_in_number: bool,
 }
 
 /// The first byte of an item and its argument. `None`: indefinite length.
@@ -51,6 +56,7 @@ impl<'a> Reader<'a> {
             (3, length) => self.text_of(&head, length).map(Value::Text),
             (4, length) => self.array(length, self.deeper(depth)?),
             (5, length) => self.map(length, self.deeper(depth)?),
+            (6, Some(tag @ 2..=5)) if !self.is_in_number => self.tagged_number(tag, head.at, depth),
             (6, Some(tag)) => self.tagged(tag, head.at, self.deeper(depth)?),
             (7, Some(argument)) => simple(&head, argument),
             _ => Err(Error::payload(head.at, "an integer or a tag of indefinite length")),
@@ -187,6 +193,13 @@ impl<'a> Reader<'a> {
         Ok(chunks)
     }
 
+    fn tagged_number(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
+        self.is_in_number = true;
+        let number = self.tagged(tag, at, self.deeper(depth)?);
+        self.is_in_number = false;
+        number
+    }
+
     fn tagged(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
         let content = self.item(depth)?;
         let wrong = Error::payload(at, "a tag's content is of the wrong kind");
@@ -209,7 +222,8 @@ impl<'a> Reader<'a> {
     }
 
     fn deeper(&self, depth: usize) -> Result<usize, Error> {
-        if depth >= self.depth_max {
+        let beyond = if self.is_in_number { NUMBER_LEVELS_MAX } else { 0 };
+        if depth >= self.depth_max.saturating_add(beyond) {
             return Err(Error::limit("nested values", self.depth_max));
         }
         Ok(depth.saturating_add(1))
