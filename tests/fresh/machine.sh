@@ -29,7 +29,8 @@ bash -euo pipefail /tmp/transfer.sh | tee /tmp/receipt
 echo
 grep -q '"status":"0x1"' /tmp/receipt
 echo "a receipt after $((SECONDS - begun)) s"
-kill -INT "$network"
+# Make hands this signal on; Ctrl-C comes to all from the terminal.
+kill -TERM "$network"
 wait "$network" || true
 # Only processes that have ended are counted.
 echo 'processor time so far, of the shell and of all else:'
