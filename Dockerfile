@@ -20,4 +20,4 @@ VOLUME /var/lib/pervade
 # Between nodes; JSON-RPC; WebSocket.
 EXPOSE 30303/tcp 30303/udp 8545 8546
 ENTRYPOINT ["pervade"]
-CMD ["node"]
+CMD ["--help"]

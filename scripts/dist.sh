@@ -20,23 +20,18 @@ strip --strip-all --remove-section=.comment -o "$files/pervade" "$binary"
 "$binary" completions zsh > "$files/completions/_pervade"
 "$binary" completions fish > "$files/completions/pervade.fish"
 "$binary" man "$files/man"
-cp -r LICENSE README.md CHANGELOG.md monitoring packaging/pervade.service packaging/pervade-signer.service "$files/"
+cp -r LICENSE CHANGELOG.md monitoring packaging/pervade.service packaging/pervade-signer.service "$files/"
+cp docs/install.md "$files/INSTALL.md"
 
 rm -rf "$out"
 mkdir -p "$out"
+scripts/materials.sh "$out/$name.cdx.json" "$files/THIRD-PARTY-NOTICES"
 tar --create --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --directory "$work" "$name" |
   gzip -9 --no-name > "$out/$name.tar.gz"
 
 if command -v dpkg-shlibdeps > /dev/null; then
-  scripts/deb.sh "$files/pervade" "$version" "$out"
+  DEBEMAIL=${DEBEMAIL:-$(git log -1 --format=%ce)} NOTICES=$files/THIRD-PARTY-NOTICES scripts/deb.sh "$files/pervade" "$version" "$out"
 fi
-
-# It writes beside each Cargo.toml: of a copy.
-cargo cyclonedx --version > /dev/null 2>&1 || cargo install --quiet --locked --debug cargo-cyclonedx@0.5.10
-mkdir "$work/source"
-git archive HEAD | tar --extract --directory "$work/source"
-(cd "$work/source" && cargo cyclonedx --quiet --manifest-path node/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
-sed "s|$work/source|/pervade|g" "$work/source/node/bom.json" > "$out/$name.cdx.json"
 
 (cd "$out" && sha256sum -- * > "$work/sums" && mv "$work/sums" SHA256SUMS)
 ls -l "$out"

@@ -93,6 +93,7 @@ try_all() {
   if [[ $1 = --dist || $1 = --tests ]] && command -v apt-get > /dev/null; then
     need "Debian's packaging tools" dpkg-dev dpkg-dev dpkg starts dpkg-shlibdeps --version
   fi
+  [ "$1" != --dist ] || need jq jq jq jq starts jq --version
   [ "$1" = --tests ] || return 0
   need curl curl curl curl starts curl --version
   need node nodejs nodejs nodejs starts node --version
@@ -121,7 +122,7 @@ try_all() {
 
 cd "$root"
 rust_min=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-rust=$(rustc --version 2> /dev/null | cut -d ' ' -f 2)
+rust=$(rustc --version 2> /dev/null | cut -d ' ' -f 2) || rust=
 if ! command -v cargo > /dev/null || [ "$(printf '%s\n' "$rust_min" "$rust" | sort -V | head -1)" != "$rust_min" ]; then
   echo "Rust $rust_min or newer is needed, and here is ${rust:-none}: install it with rustup (https://rustup.rs), then start again" >&2
   exit 1
@@ -134,9 +135,9 @@ echo "missing: ${list:2}"
 if ! command -v apt-get > /dev/null; then
   cat >&2 << END_OF_LIST
 install them, then start again:
-  Fedora  sudo dnf install ${fedora[*]}
-  Arch    sudo pacman -S --needed ${arch[*]}
-  macOS   xcode-select --install
+  Fedora  sudo dnf install $(printf '%s\n' "${fedora[@]}" | sort -u | xargs)
+  Arch    sudo pacman -S --needed $(printf '%s\n' "${arch[@]}" | sort -u | xargs)
+  macOS   xcode-select --install (enough for a build; tests and packages need Linux)
 END_OF_LIST
   exit 1
 fi

@@ -39,7 +39,7 @@ const solidity = {
 
 async function buildInto(folder) {
   await mkdir(folder, { recursive: true });
-  await build({
+  const { metafile } = await build({
     absWorkingDir: here,
     entryPoints: { page: "src/main.tsx" },
     outdir: folder,
@@ -49,13 +49,31 @@ async function buildInto(folder) {
     target: ["chrome111", "firefox113", "safari16.4"],
     jsx: "automatic",
     jsxImportSource: "preact",
+    // They are in packages.json.
     legalComments: "none",
+    metafile: true,
     plugins: [solidity],
     logLevel: "warning",
   });
   await writeFile(join(folder, "index.html"), await readFile(join(here, "src/index.html")));
   await writeFile(join(folder, "world.json"), await world());
   await writeFile(join(folder, "icon.svg"), await readFile(join(here, "src/icon.svg")));
+  await writeFile(join(folder, "packages.json"), `${JSON.stringify(await packages(metafile), null, 2)}\n`);
+}
+
+/** The packages that the page has something of, with their licences: for the bill of materials. */
+async function packages({ outputs }) {
+  const inputs = Object.values(outputs).flatMap((output) => Object.entries(output.inputs));
+  const paths = inputs.filter(([, input]) => input.bytesInOutput > 0).map(([path]) => path);
+  const folders = [...paths, "node_modules/world-atlas/"].flatMap((path) => path.match(/^.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? []);
+  const found = new Map();
+  for (const folder of [...new Set(folders)].sort()) {
+    const read = (file) => readFile(resolve(here, folder, file), "utf8");
+    const { name, version, license } = JSON.parse(await read("package.json"));
+    const file = (await readdir(resolve(here, folder))).sort().find((file) => /^licen[cs]e/i.test(file));
+    found.set(`${name}@${version}`, { name, version, license, text: file && (await read(file)) });
+  }
+  return [...found.values()];
 }
 
 /** Coasts and borders of the world (Natural Earth, 1:50 million), without what the map does not draw. */

@@ -19,6 +19,6 @@ jobs:
       - name: The tag is the version
         run: grep --quiet "^version = \"${GITHUB_REF_NAME#v}\"$" Cargo.toml
       - run: make dist
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes target/dist/*
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease=${{ contains(github.ref_name, '-') }} target/dist/*
         env:
           GH_TOKEN: ${{ github.token }}

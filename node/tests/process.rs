@@ -289,6 +289,10 @@ fn shells_and_man_know_every_command() {
         let script = text(&run(dir.path(), &["completions", shell]).stdout);
         assert!(script.contains("devnet") && script.contains("testnet"), "{shell}: {script}");
     }
+    // With a dot among these options, fish completes nothing.
+    let script = text(&run(dir.path(), &["completions", "fish"]).stdout);
+    let options = script.lines().find(|line| line.contains("h/help")).unwrap();
+    assert!(options.contains("log-format") && !options.contains('.'), "{options}");
     assert!(run(dir.path(), &["man", "pages"]).status.success());
     let page = |name: &str| std::fs::read_to_string(dir.path().join("pages").join(name)).unwrap();
     assert!(page("pervade.1").contains("devnet"));

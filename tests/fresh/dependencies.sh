@@ -19,6 +19,8 @@ install() { # install STATUS-WANTED COMMAND...: what it says is in $said
 
 # Not libclang, but a library that many machines have and that has nearly its name.
 touch "/usr/lib/$(uname -m)-linux-gnu/libclang-cpp.so.14"
+check 'without Rust it ends' install 1 env PATH=/usr/bin:/bin
+check 'without Rust it says where to get it' grep -q rustup <<< "$said"
 check 'without root and sudo it ends' install 1 setpriv --reuid=65534 --clear-groups
 check 'without root and sudo it says the command' grep -q 'apt-get install .*libclang-dev' <<< "$said"
 check 'it installs what is missing' install 0

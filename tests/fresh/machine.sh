@@ -39,6 +39,9 @@ trap - EXIT
 
 step 'make dist'
 make dist
+tar xf target/dist/*.tar.gz -C /tmp
+stat -c '%s bytes' /tmp/pervade-*/pervade
+! grep --quiet /root/ /tmp/pervade-*/pervade || { echo 'the program names folders of this machine'; exit 1; }
 
 step 'the package'
 tests/fresh/package.sh target/dist/*.deb

@@ -58,6 +58,7 @@ if [ -z "${ALONE:-}" ]; then
   apt-get update -qq
   install_package curl
   install_package iproute2
+  install_package fish
   install_package "$package"
   # Without a network, so that nobody has the node's ports.
   ALONE=1 exec unshare --net "$0" "$package"
@@ -66,6 +67,7 @@ ip link set lo up
 pervade --version
 [ "$(stat -c '%U %a' /var/lib/pervade)" = 'pervade 750' ] || fail 'the folder of the state is not the user'\''s alone'
 man_page=$(dpkg -L pervade | grep '/pervade-node.1.gz$') && [ -s "$man_page" ] || fail 'there is no manual page'
+[[ $(fish -c 'complete -C"pervade --log.format json no"') = node* ]] || fail 'fish completes nothing'
 
 pervade testnet init --validators 1 --dir "$work/network" --empty-block-period-ms 200 > /dev/null
 # As docs/install.md says.

@@ -31,7 +31,19 @@ pub struct ManArgs {
 pub fn completions(args: &CompletionsArgs) -> Result<(), NodeError> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "pervade", &mut script);
+    if args.shell == Shell::Fish {
+        script = String::from_utf8_lossy(&script).lines().map(for_argparse).collect::<String>().into_bytes();
+    }
     io::stdout().write_all(&script).map_err(NodeError::file("write", "standard output"))
+}
+
+/// A line of the script for fish, whose `argparse` finds the subcommand and refuses options with dots: it is shown them with dashes.
+fn for_argparse(line: &str) -> String {
+    match line.trim_start() {
+        start if start.starts_with("string join ") => format!("{}\n", line.replace('.', "-")),
+        "set -l cmd (commandline -opc)" => "    set -l cmd (commandline -opc | string replace --all . -)\n".into(),
+        _ => format!("{line}\n"),
+    }
 }
 
 /// Runs `pervade man ...`.

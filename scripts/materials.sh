@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# Writes what is in the program: its bill of materials (CycloneDX), and the licences of all that others made.
+#
+#   materials.sh FILE.cdx.json NOTICES
+set -euo pipefail
+bill=$(realpath "$1") notices=$(realpath "$2")
+cd "$(dirname "$0")/.."
+export LC_ALL=C
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+page=rpc/page/packages.json
+
+# Cargo's metadata, which cargo-cyclonedx reads, also has crates of features that are off, and those that only run in the build.
+cargo tree --locked --package pervade-node --edges normal,no-proc-macro --prefix none |
+  awk '{ print $1 "@" substr($2, 2) }' | jq --raw-input --slurp 'split("\n") | INDEX(.)' > "$work/linked.json"
+
+# It writes beside each Cargo.toml: of a copy.
+cargo cyclonedx --version > /dev/null 2>&1 || cargo install --quiet --locked --debug cargo-cyclonedx@0.5.10
+mkdir "$work/source"
+git archive HEAD | tar --extract --directory "$work/source"
+(cd "$work/source" && cargo cyclonedx --quiet --manifest-path node/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
+sed "s|$work/source|/pervade|g" "$work/source/node/bom.json" | jq --slurpfile linked "$work/linked.json" --slurpfile page "$page" '
+  .components |= map(select($linked[0][.name + "@" + .version]) | .scope = "required")
+  | ([.metadata.component, .components[]] | INDEX(."bom-ref")) as $kept
+  | .dependencies |= map(select($kept[.ref]) | .dependsOn |= (. // [] | map(select($kept[.]))))
+  | ($page[0] | map("pkg:npm/\(.name | sub("^@"; "%40"))@\(.version)" as $purl
+      | { type: "library", "bom-ref": $purl, name, version, scope: "required", licenses: [{ expression: .license }], purl: $purl })) as $npm
+  | (.components[] | select(.name == "pervade-rpc") | ."bom-ref") as $server
+  | .components += $npm
+  | (.dependencies[] | select(.ref == $server) | .dependsOn) += [$npm[]."bom-ref"]
+' > "$bill"
+
+# One line a crate: name and version, licence, folder.
+cargo metadata --locked --format-version 1 | jq --raw-output --slurpfile linked "$work/linked.json" '
+  .packages[] | select(.source and $linked[0][.name + "@" + .version])
+  | ["\(.name) \(.version)", .license // "see below", (.manifest_path | rtrimstr("/Cargo.toml"))] | @tsv' | sort > "$work/crates"
+
+# keep NAME: the text on standard input is one of that package. Equal texts are printed once.
+mkdir "$work/texts" "$work/of"
+keep() {
+  local sum
+  sum=$(tee "$work/text" | sha256sum | cut -c 1-16)
+  mv "$work/text" "$work/texts/$sum"
+  echo "$1" >> "$work/of/$sum"
+}
+while IFS=$'\t' read -r name _ folder; do
+  # Libraries in C and C++ have theirs further down.
+  find "$folder" -maxdepth 3 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' | sort |
+    while read -r file; do keep "$name: ${file#"$folder"/}" < "$file"; done
+done < "$work/crates"
+for index in $(jq 'to_entries[] | select(.value.text) | .key' "$page"); do
+  jq --raw-output ".[$index].text" "$page" | keep "$(jq --raw-output ".[$index] | .name + \" \" + .version" "$page")"
+done
+
+{
+  echo 'Pervade contains the following packages, unchanged. Their sources are at https://crates.io and https://www.npmjs.com.'
+  printf '\nCrates\n\n'
+  awk -F '\t' '{ print "  " $1 ": " $2 }' "$work/crates"
+  printf '\nPackages of npm, in the page for browsers\n\n'
+  jq --raw-output '.[] | "  \(.name) \(.version): \(.license)"' "$page"
+  for text in "$work"/texts/*; do
+    printf '\n%s\n' '================================================================================'
+    cat "$work/of/${text##*/}"
+    printf '%s\n\n' '--------------------------------------------------------------------------------'
+    cat "$text"
+  done
+} > "$notices"
