@@ -25,6 +25,8 @@ trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 tar xf "$base" -C "$root"
 cp /etc/resolv.conf "$root/etc/"
+# An installer writes it, and no package.
+printf '127.0.0.1 localhost\n::1 localhost\n' > "$root/etc/hosts"
 # Certificates that this machine trusts beside Debian's: it may be behind a proxy.
 mkdir -p "$root/usr/local/share/ca-certificates"
 cp /usr/local/share/ca-certificates/*.crt "$root/usr/local/share/ca-certificates/" 2> /dev/null || true
