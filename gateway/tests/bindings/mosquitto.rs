@@ -187,8 +187,11 @@ async fn a_bearer_token_is_shown_as_the_password() {
 
 #[tokio::test]
 async fn wrong_passwords_are_refused_and_right_ones_taken() {
-    let broker = Broker::new("allow_anonymous false\npassword_file /dev/null");
     let folder = tempfile::tempdir().unwrap();
+    // Nobody is in it. Newer brokers take a regular file only.
+    let users = folder.path().join("users");
+    fs::write(&users, "").unwrap();
+    let broker = Broker::new(&format!("allow_anonymous false\npassword_file {}", users.display()));
     fs::write(folder.path().join("password"), "guess").unwrap();
     let config = alias(HOST, "127.0.0.1")
         + &allow("mqtt", HOST, broker.port)
