@@ -8,7 +8,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 every_s=${PROGRESS_S:-30}
 # Seconds of a processor: a library, a crate of this workspace, each of the parts that scripts/c++ makes of RocksDB.
-library_s=1 own_s=40 part_s=60 parts=8
+library_s=1 own_s=40 part_s=120 parts=2
 
 packages=(--workspace) profile=debug edges=normal,build previous=
 for argument; do
@@ -22,20 +22,22 @@ libraries=$(grep -c ' 0$' <<< "$crates")
 total_s=$((libraries * library_s + $(grep -c ' 1$' <<< "$crates") * own_s + parts * part_s))
 done_s=0 compiled=0
 
-parts_done() { # since the build began
-  find "${CARGO_TARGET_DIR:-target}/$profile/build" -path '*librocksdb-sys*' -name '*.unit.cc' -newer "$begin" 2> /dev/null |
-    while read -r unit; do [ ! -s "${unit%.unit.cc}.o" ] || echo; done | wc -l
+parts_begun() { # since the build began
+  find "${CARGO_TARGET_DIR:-target}/$profile/build" -path '*librocksdb-sys*' -name '*.unit.cc' -newer "$begin" 2> /dev/null
 }
 
 say() {
-  local parts_now now_s left=
-  parts_now=$(parts_done)
-  now_s=$((done_s + parts_now * part_s))
+  local unit age_s parts_now=0 now_s=$done_s left=
+  while read -r unit; do
+    age_s=$(($(date +%s) - $(date -r "$unit" +%s)))
+    if [ -s "${unit%.unit.cc}.o" ]; then parts_now=$((parts_now + 1)) age_s=$part_s; fi
+    now_s=$((now_s + (age_s < part_s ? age_s : part_s)))
+  done < <(parts_begun)
   if [ $((now_s * 20)) -gt "$total_s" ] && [ "$now_s" -lt "$total_s" ]; then
     left=", about $(((SECONDS * (total_s - now_s) / now_s + 59) / 60)) min to go"
   fi
   [ ! -t 2 ] || printf '\r\033[K' >&2
-  printf '%12s %s\n' Progress "$compiled of $libraries libraries, $((parts_now)) of $parts parts of RocksDB$left" >&2
+  printf '%12s %s\n' Progress "$compiled of $libraries libraries, $parts_now of $parts parts of RocksDB$left" >&2
 }
 
 # Reads cargo's messages, one a line: what was compiled, and what was there already (fresh).
@@ -45,7 +47,7 @@ follow() {
     IFS= read -r -t 5 message
     status=$?
     case $message in
-      *'"reason":"build-script-executed"'*'#librocksdb-sys@'*) [ "$(parts_done)" -gt 0 ] || total_s=$((total_s - parts * part_s)) ;;
+      *'"reason":"build-script-executed"'*'#librocksdb-sys@'*) [ -n "$(parts_begun)" ] || total_s=$((total_s - parts * part_s)) ;;
       *'"kind":["lib"]'* | *'"kind":["proc-macro"]'*)
         package=${message#*'"package_id":"'}
         package=${package%%'"'*}

@@ -67,6 +67,11 @@ starts() {
   [ "$status" -lt 126 ]
 }
 
+# Its own commands would leave Erlang's name server running.
+rabbitmq() {
+  [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] && erl -noshell -s erlang halt
+}
+
 # Cargo fetches the sources over TLS.
 certificates() {
   cd "$root"
@@ -117,7 +122,7 @@ try_all() {
   need faketime faketime libfaketime libfaketime starts faketime --version
   # Reads the alert rules.
   need Prometheus prometheus golang-github-prometheus prometheus starts promtool --version
-  need RabbitMQ rabbitmq-server rabbitmq-server rabbitmq starts /usr/lib/rabbitmq/bin/rabbitmqctl version
+  need RabbitMQ rabbitmq-server rabbitmq-server rabbitmq rabbitmq
 }
 
 cd "$root"

@@ -3,7 +3,7 @@
 //! Answers are what they are in JSON, with lengths known beforehand. In requests bytes may be byte strings: half as many as in hex.
 use crate::{
     RpcError,
-    clients::{Budget, Exchange},
+    clients::{Budget, Caller, Exchange},
     limits::{CBOR_ANSWER_BYTES_MAX, CBOR_ANSWER_LEVELS_MAX, CBOR_REQUEST_BYTES_MAX},
 };
 use alloy_primitives::hex;
@@ -21,7 +21,6 @@ use jsonrpsee::{
 use serde_json::{Number, Value, json};
 use std::{
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
 };
 use tower::{Layer, Service};
@@ -67,7 +66,7 @@ where
         if !is_cbor && !wants_cbor {
             return self.0.call(request);
         }
-        let (mut inner, exchange) = (self.0.clone(), request.extensions().get::<Arc<Exchange>>().cloned());
+        let (mut inner, exchange) = (self.0.clone(), Caller::exchange(request.extensions()));
         Box::pin(async move {
             let request = if is_cbor { read(request).await? } else { Ok(request) };
             let response = match request {
@@ -141,7 +140,7 @@ async fn read(request: HttpRequest) -> Result<Result<HttpRequest, Refusal>, BoxE
     };
     // Bytes are twice as long in hex, control characters six times.
     let longer = text.len().saturating_sub(bytes.len());
-    if parts.extensions.get::<Arc<Exchange>>().is_some_and(|exchange| exchange.received(longer).is_err()) {
+    if Caller::exchange(&parts.extensions).is_some_and(|exchange| exchange.received(longer).is_err()) {
         let error = RpcError::ShareUsed { what: Budget::Requests.name() }.into();
         return Ok(Err(Refusal { status: 200, error }));
     }

@@ -1,7 +1,7 @@
 //! Large answers go compressed to who accepts it: JSON full of hex digits shrinks to a fraction.
 //!
 //! A body is compressed part by part while it is sent, so nothing is in memory twice, and others get their turn in between.
-use crate::clients::Exchange;
+use crate::clients::{Caller, Exchange};
 use flate2::{Compression, write::GzEncoder};
 use hyper::{
     body::{Body, Bytes, Frame},
@@ -55,7 +55,7 @@ where
 
     fn call(&mut self, request: HttpRequest) -> Self::Future {
         let accepted = accepts_gzip(request.headers());
-        let exchange = request.extensions().get::<Arc<Exchange>>().cloned();
+        let exchange = Caller::exchange(request.extensions());
         Answer { response: self.0.call(request), accepted, exchange }
     }
 }

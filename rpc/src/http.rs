@@ -112,7 +112,7 @@ where
         if let Some(response) = self.access.answer(&request) {
             return Either::Left(ready(Ok(response)));
         }
-        match self.access.caller(&request) {
+        match self.access.caller(&mut request) {
             Err(UnknownKey) => return Either::Left(ready(Ok(text(401, "unknown API key\n".into())))),
             Ok(caller) => caller.map(|caller| request.extensions_mut().insert(caller)),
         };
@@ -124,16 +124,16 @@ where
 }
 
 impl Access {
-    /// Who asks, if the request came through a listener.
-    fn caller(&self, request: &HttpRequest) -> Result<Option<Caller>, UnknownKey> {
-        let extensions = request.extensions();
+    /// Who asks, if the request came through a listener. Takes the extensions that say so: each call of a batch copies all that stay.
+    fn caller(&self, request: &mut HttpRequest) -> Result<Option<Caller>, UnknownKey> {
+        let extensions = request.extensions_mut();
         let (Some(connection), Some(exchange)) =
-            (extensions.get::<Arc<Connection>>(), extensions.get::<Arc<Exchange>>())
+            (extensions.remove::<Arc<Connection>>(), extensions.remove::<Arc<Exchange>>())
         else {
             return Ok(None);
         };
         let client = self.lists.get().identity.client(request.uri(), request.headers(), connection.address)?;
-        Ok(Some(Caller::new(self.clients.client(client), connection.clone(), exchange.clone())))
+        Ok(Some(Caller::new(self.clients.client(client), connection, exchange)))
     }
 
     /// The answer, unless the request is for JSON-RPC.

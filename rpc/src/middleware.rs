@@ -111,7 +111,7 @@ where
             Ok(method) => method,
             Err(error) => return MethodResponse::error(request.id, ErrorObjectOwned::from(error)),
         };
-        let wait = match Caller::of(request.extensions()) {
+        let wait = match request.extensions().get::<Caller>() {
             Some(caller) if method.cost == Cost::Waits => caller.client().take(Budget::Waits).map(Some),
             // Whoever has its share is refused here already: a subscription is a task, refused or not, and waits until its answer is taken.
             Some(caller) if request.method_name().ends_with("_subscribe") => {

@@ -28,8 +28,8 @@ pub(crate) const UNWRITTEN_BYTES_MAX: usize = 128 << 20;
 const GROUP_BLOCKS_MAX: usize = 8;
 /// State that is written together; more is written at once.
 pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
-/// A block that no other follows is written after this time. Also bounds what a start after a crash executes again.
-const GROUP_WAIT_MS: u64 = 100;
+/// A block that no other follows is written after this time. Chains with a shorter period write whole groups.
+const GROUP_WAIT_MS: u64 = 500;
 /// Blocks whose history is deleted along with one written block: more than one, so that a shortened window is reached.
 const PRUNED_BLOCKS_PER_BLOCK: usize = 4;
 

@@ -176,6 +176,11 @@ impl Caller {
         extensions.get::<Self>().cloned()
     }
 
+    /// What the bytes of such a request and of its answer are counted in.
+    pub(crate) fn exchange(extensions: &hyper::http::Extensions) -> Option<Arc<Exchange>> {
+        extensions.get::<Self>().map(|caller| caller.exchange.clone())
+    }
+
     /// Whose budgets the call is counted in.
     pub(crate) fn client(&self) -> &Client {
         &self.client

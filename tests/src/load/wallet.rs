@@ -3,7 +3,7 @@ use super::LoadError;
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope, crypto::secp256k1::sign_message};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
-use alloy_signer_local::{MnemonicBuilder, coins_bip39::English};
+use alloy_signer_local::{LocalSignerError, MnemonicBuilder};
 use rayon::prelude::*;
 
 /// An account that signs.
@@ -47,12 +47,10 @@ impl Wallet {
     /// # Errors
     /// [`LoadError::Option`].
     pub(crate) fn derive(mnemonic: &str, first: u32, count: u32) -> Result<Vec<Self>, LoadError> {
+        let failed = |error: LocalSignerError| LoadError::Option { option: "--mnemonic", reason: error.to_string() };
+        let parent = MnemonicBuilder::from_phrase(mnemonic).build_parent_key().map_err(failed)?;
         let derive = |index| {
-            let signer = MnemonicBuilder::<English>::default()
-                .phrase(mnemonic)
-                .index(index)
-                .and_then(|builder| builder.build())
-                .map_err(|error| LoadError::Option { option: "--mnemonic", reason: error.to_string() })?;
+            let signer = parent.child(index).map_err(failed)?.signer();
             Ok(Self { address: signer.address(), key: signer.to_bytes(), nonce: 0 })
         };
         (first..first.saturating_add(count)).into_par_iter().map(derive).collect()
