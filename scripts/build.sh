@@ -8,7 +8,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 every_s=${PROGRESS_S:-30}
 # Seconds of a processor: a library, a crate of this workspace, each of the parts that scripts/c++ makes of RocksDB.
-library_s=1 own_s=40 part_s=120 parts=2
+library_s=1 own_s=40 part_s=100 parts=2
 
 packages=(--workspace) profile=debug edges=normal,build previous=
 for argument; do
