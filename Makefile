@@ -1,191 +1,198 @@
-# What there is to make. Needs a Rust toolchain; `make deps` installs the rest (Debian).
+# Requires a Rust toolchain. On Debian, the targets install everything else that they need.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
 TARGET_DIR = $(if $(CARGO_TARGET_DIR),$(CARGO_TARGET_DIR),target)
 NEXTEST := $(shell cargo nextest --version > /dev/null 2>&1 && echo yes)
-# Ethereum's tests: a folder with GeneralStateTests, BlockchainTests, ... in any arrangement.
+# The directory that contains the conformance fixtures, in any layout.
 FIXTURES ?=
 
 ##@ Running
-# Folder and size of the network of `make devnet`; started again with the same folder it goes on with the same chain.
+# The directory and size of the `make devnet` network. Starting it again in the same directory resumes the chain.
 DEVNET ?= devnet
 VALIDATORS ?= 4
 .PHONY: devnet dev demo
-devnet: release ## Builds and starts four validators at http://127.0.0.1:8545 to 8548
+devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 8548
 	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET)
 
-dev: release ## Builds and starts a development node of its own at http://127.0.0.1:8545
+dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev
 
-# One or more of: shipping, tracking, delivery, manufacturing; all without it.
+# One or more of: shipping, tracking, delivery, manufacturing. The default is all of them.
 STORY ?=
-demo: ## The paper's stories on four validators with real brokers and devices, in terminal and browser
+demo: ## Run the paper's use cases on four validators, with real brokers and simulated devices
 	scripts/install-deps.sh --tests
-	cargo build --release --package pervade-node --package pervade-tests --bins
+	cargo build --release --package pervade-cli --package pervade-demo
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
 .PHONY: test test-slow test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
-test: test-deps build ## All fast tests
+test: test-deps build ## Run the fast tests
 ifeq ($(NEXTEST),yes)
 	cargo nextest run --workspace
 else
 	cargo test --workspace --no-fail-fast -- --skip slow_
 endif
 
-test-slow: test-deps build ## The slow ones: fifty crashes, fifty power losses, millions of accounts
+test-slow: test-deps build ## Run the slow tests: crashes, power losses and large states
 ifeq ($(NEXTEST),yes)
 	cargo nextest run --workspace --profile slow --no-capture
 else
 	cargo test --workspace --no-fail-fast -- slow_ --nocapture --test-threads 1
 endif
 
-# Debian's releases to try.
+# The Debian releases to test on.
 RELEASES ?= bookworm trixie
-test-fresh: test-deps ## From a clone to a receipt, tests and a package on fresh machines (root, an hour)
+test-fresh: test-deps ## Build, test and package from a clean clone on fresh Debian systems (needs root)
 	tests/fresh/run.sh $(RELEASES)
 
-# Seconds of each attack, and which: a part of their names.
+# The duration of each attack, and a substring of the names of the attacks to run.
 ABUSE_SECONDS ?= 5
 ABUSE ?=
-test-abuse: deps ## Thirty kinds of clients that mean harm, against four validators: make test-abuse ABUSE=WebSocket
-	cargo build --release --package pervade-node --package pervade-tests --bins
+test-abuse: deps ## Run abusive RPC clients against four validators: make test-abuse ABUSE=WebSocket
+	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(TARGET_DIR)/release/cluster abuse --seconds $(ABUSE_SECONDS) --only "$(ABUSE)"
 
-# One seed; without it, the first SEEDS of them.
+# A single seed to run. The default is the first SEEDS seeds.
 SEED ?=
 SEEDS ?= 20000
-# A cluster broken on purpose: no-sync, signatures-unchecked or f-plus-one.
+# A bug to inject, which the simulator must detect: no-sync, signatures-unchecked or f-plus-one.
 MUTANT ?=
-sim: deps ## Simulated clusters, with all that can go wrong: make sim, or make sim SEED=N
+sim: deps ## Run the deterministic consensus simulator: make sim, or make sim SEED=N
 	cargo run --release --package pervade-tests --bin sim -- $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(if $(MUTANT),--mutant $(MUTANT))
 
-# Targets of fuzz/, and seconds of each.
-FUZZ ?= genesis agreement payload mapping evidence
+# The targets in tests/fuzz, and the time to spend on each.
+FUZZ ?= genesis consensus payload mapping attestation
 FUZZ_SECONDS ?= 60
 FUZZ_CORPUS = $(TARGET_DIR)/fuzz
-fuzz: deps ## Made-up input from outside: make fuzz FUZZ=payload FUZZ_SECONDS=600
+fuzz: deps ## Run the fuzzers: make fuzz FUZZ=payload FUZZ_SECONDS=600
 	cargo fuzz --version > /dev/null 2>&1 || cargo install --locked cargo-fuzz
-	fuzz/seeds.sh $(FUZZ_CORPUS)
+	tests/fuzz/seeds.sh $(FUZZ_CORPUS)
 	for target in $(FUZZ); do \
-		cargo fuzz run --sanitizer none "$$target" "$(FUZZ_CORPUS)/$$target" -- -max_total_time=$(FUZZ_SECONDS) -max_len=32768 \
+		cargo fuzz run --fuzz-dir tests/fuzz --sanitizer none "$$target" "$(FUZZ_CORPUS)/$$target" -- -max_total_time=$(FUZZ_SECONDS) -max_len=32768 \
 			-timeout=10 -print_final_stats=1; \
 	done
 
-clients: build ## Unmodified clients (ethers, viem, web3.py, Foundry, Hardhat, Safe, node-wot, wotpy) against a development node
+clients: build ## Test third-party clients: ethers, viem, web3.py, Foundry, Hardhat, Safe, node-wot, wotpy
 	tests/clients/run.sh $(TARGET_DIR)/debug/pervade
 
-clients-more: build ## Those that are too large or too slow for every change: ape, ponder, 1,000 traces beside anvil
+clients-more: build ## Test the larger clients (Ape, Ponder) and compare 1,000 traces with anvil
 	tests/clients/more.sh $(TARGET_DIR)/debug/pervade
 
-# Folder for pictures of all views.
+# A directory in which to save a screenshot of each view.
 PICTURES ?=
-browser: build ## The page in Chromium, against four validators with things
+browser: build ## Test the explorer in Chromium against four validators
 	tests/clients/run.sh --install
 	PERVADE_BIN=$(abspath $(TARGET_DIR))/debug/pervade PICTURES=$(abspath $(PICTURES)) \
 		$(TARGET_DIR)/debug/demo --port 0 shipping tracking --then node tests/clients/browser.mjs
 
-conformance: ## Ethereum's own tests: make conformance FIXTURES=FOLDER
-	@[ -n "$(FIXTURES)" ] || { echo "name the folder with the tests: make conformance FIXTURES=FOLDER"; exit 1; }
+conformance: ## Run the Ethereum conformance tests: make conformance FIXTURES=DIR
+	@[ -n "$(FIXTURES)" ] || { echo "specify the fixture directory: make conformance FIXTURES=DIR"; exit 1; }
 	cargo run --release --package pervade-tests --bin ef-tests -- $(FIXTURES)
 
-conformance-iot: ## Others' tests of what devices say: make conformance-iot FIXTURES=FOLDER
-	@[ -n "$(FIXTURES)" ] || { echo "name the folder with the tests: make conformance-iot FIXTURES=FOLDER"; exit 1; }
+conformance-iot: ## Run third-party test suites for IoT formats: make conformance-iot FIXTURES=DIR
+	@[ -n "$(FIXTURES)" ] || { echo "specify the fixture directory: make conformance-iot FIXTURES=DIR"; exit 1; }
 	cargo run --package pervade-tests --bin iot-tests -- $(FIXTURES)
 
-##@ Measuring
-# One of: transfers, erc20, fresh-slots, reads, traces; several with commas.
+##@ Benchmarks
+# A comma-separated list of: transfers, erc20, fresh-slots, reads, traces.
 WORKLOADS ?= transfers,erc20
 RUNS ?= 5
-BENCHES = components compare cluster gateway client due gas page
+BENCHES = components compare cluster gateway client scheduled gas explorer
 .PHONY: bench bench-build $(BENCHES:%=bench-%)
-bench: bench-build ## Parts of a node, the node beside anvil, four validators, a gateway, what waits, gas against time
+bench: bench-build ## Run all benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
 	for part in $(BENCHES); do \
 		$(MAKE) --no-print-directory bench-$$part 2>&1 | tee $(TARGET_DIR)/bench/$$part.txt || failed="$$failed $$part"; \
 	done; \
 	echo "results are in $(TARGET_DIR)/bench"; \
-	[ -z "$$failed" ] || { echo "not all of it could be measured:$$failed"; exit 1; }
+	[ -z "$$failed" ] || { echo "these benchmarks failed:$$failed"; exit 1; }
 
 bench-build: deps
-	cargo build --release --package pervade-node --package pervade-tests --bins
+	cargo build --release --package pervade-cli --package pervade-tests --bins
 
-bench-components: bench-build ## Sender recovery, execution, state root and commit
+bench-components: bench-build ## Measure sender recovery, execution, state root and commit
 	$(TARGET_DIR)/release/bench components
 
-# Accounts of the state, and rows of the large table.
+# The number of accounts in the state and of rows in the large table.
 ACCOUNTS ?= 1000000
-bench-gas: bench-build ## Time and disk of a unit of gas in every function of the precompiles
+bench-gas: bench-build ## Measure time and disk use per unit of gas for every precompile function
 	$(TARGET_DIR)/release/bench gas --accounts $(ACCOUNTS) --rows $(ACCOUNTS)
 
-bench-compare: bench-build ## The same load on pervade and anvil (from npm), alternating
+bench-compare: bench-build ## Compare with anvil under the same load
 	anvil="$$(tests/install-anvil.sh)" && $(TARGET_DIR)/release/bench compare \
 		--pervade $(TARGET_DIR)/release/pervade --anvil "$$anvil" --workloads $(WORKLOADS) --runs $(RUNS)
 
-bench-cluster: bench-build ## Four validators on this machine next to a single node
+bench-cluster: bench-build ## Compare four validators with a single node
 	$(TARGET_DIR)/release/bench cluster --workloads $(WORKLOADS)
 
-bench-due: bench-build ## Blocks while 100,000 requests and triggers wait, and 50,000 due at once
-	$(TARGET_DIR)/release/bench due
+bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls waiting and 50,000 due at once
+	$(TARGET_DIR)/release/bench scheduled
 
-bench-gateway: bench-build ## Messages from MQTT to the chain, requests to their callbacks (mosquitto)
+bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 	PATH="$$PATH:/usr/sbin" $(TARGET_DIR)/release/gateway throughput
 
-bench-page: test-deps bench-build ## The page in Chromium: 10,000 things, 1,000,000 readings, and 50 readers beside the blocks
+bench-explorer: test-deps bench-build ## Measure the explorer with 10,000 things and 1,000,000 readings
 	tests/clients/run.sh --install
-	$(TARGET_DIR)/release/bench page -- node tests/clients/page_load.mjs
+	$(TARGET_DIR)/release/bench explorer -- node tests/clients/explorer_load.mjs
 
-bench-client: deps ## Code, heap and stack that the client needs in firmware (gcc)
-	clients/c/check.sh
+bench-client: deps ## Measure the code size, heap and stack of the C SDK
+	sdk/c/check.sh
 
-##@ Around it
-.PHONY: build release dist deps test-deps format lint tidy audit page packages reference help
-# With the tests: another set of targets would need its dependencies with other features, all built again.
-build: deps ## Programs and tests
-	@scripts/build.sh --workspace --all-targets
+##@ Building
+.PHONY: build release dist deps test-deps format lint tidy audit findings contracts explorer packages reference help
+# Includes the tests, because a different set of targets would rebuild the dependencies with different features.
+build: deps ## Build all binaries and tests
+	cargo build --workspace --all-targets
 
-release: deps ## The program as it is installed
-	@scripts/build.sh --package pervade-node --release
+release: deps ## Build the release binary
+	cargo build --package pervade-cli --release
 
-dist: release ## Tarball, Debian package, bill of materials and checksums, in target/dist
+dist: release ## Build the tarball, Debian package, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist
 	@scripts/dist.sh
 
-deps: ## Installs what is missing for a build, with apt
+deps: ## Install missing build dependencies with apt
 	@scripts/install-deps.sh
 
 test-deps:
 	@scripts/install-deps.sh --tests
 
-format: ## Formats the Rust code
+format: ## Format the Rust code
 	cargo fmt --all
-	cargo fmt --manifest-path clients/c/Cargo.toml
+	cargo fmt --manifest-path sdk/c/Cargo.toml
 
-lint: tidy ## Format, dependencies and lints, as they must be
+lint: tidy ## Check formatting, unused dependencies and lints
 	cargo machete --version > /dev/null 2>&1 || cargo install --quiet --locked --debug --target-dir $(TARGET_DIR)/machete cargo-machete@0.9.1
 	cargo machete
 	cargo clippy --workspace --all-targets -- -D warnings
 
-# What a library's crate does not use of its dependencies, the compiler says.
 tidy:
+	scripts/index-findings.py --check
 	cargo fmt --all --check
-	cargo fmt --manifest-path clients/c/Cargo.toml --check
+	cargo fmt --manifest-path sdk/c/Cargo.toml --check
 
-audit: ## Licences, sources and known faults of dependencies (cargo-deny)
+audit: ## Check the licenses, sources and advisories of dependencies
 	scripts/audit.sh
 
-reference: deps ## Writes docs/openrpc.json and the tables of docs/json-rpc.md as the code has them
+reference: deps ## Regenerate openrpc.json and the tables in docs/reference/json-rpc.md
 	REWRITE=1 cargo test --workspace --test server reference::
 
-page: ## Builds the page for browsers from web/ into rpc/page (needs Node.js)
-	cd web && npm ci --silent && npm run --silent check && npm run --silent build
+findings: ## Regenerate findings/README.md
+	scripts/index-findings.py
 
-packages: ## Writes what clients/ has from contracts/ anew, and builds the JavaScript (needs Node.js)
+contracts: ## Recompile the contracts in tests/contracts (needs Node.js)
 	tests/clients/run.sh --install
-	node clients/interfaces.mjs
-	cd clients/javascript && npm ci --silent && npm run --silent build
+	node tests/clients/compile.mjs
 
-help: ## This list
-	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+explorer: ## Rebuild rpc/explorer from explorer/ (needs Node.js)
+	cd explorer && npm ci --silent && npm run --silent check && npm run --silent build
+
+packages: ## Regenerate the SDKs' ABIs and rebuild the JavaScript SDK (needs Node.js)
+	tests/clients/run.sh --install
+	node sdk/interfaces.mjs
+	cd sdk/javascript && npm ci --silent && npm run --silent build
+
+help: ## Show this list
+	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -3,27 +3,28 @@ pragma solidity ^0.8.24;
 
 import {IContractDatabase} from "./IContractDatabase.sol";
 
-/// @title Base of contracts that keep their data in the Contract Database
-/// @notice The data belongs to a database, not to the contract: the next version takes the database over and goes on.
-/// Derive from it, pass the database of the version before (or 0 for a new one), and read and write by table and key.
+/// @title Base contract for storing data in the Contract Database
+/// @notice The data belongs to a database rather than to the contract, so a new version of the contract can take it
+/// over. Inherit from this contract, pass the database of the previous version (or 0 to open a new one), and read and
+/// write values by table and key.
 ///
-/// Behind a proxy the constructor works for the implementation alone: call `_openDatabase` in the initializer. What is behind a
-/// proxy keeps its address and so its database; its next implementation needs no `handOver`.
+/// Behind a proxy, the constructor only affects the implementation, so call `_openDatabase` in the initializer. A proxy
+/// keeps its address and therefore its database. Upgrading its implementation needs no `handOver`.
 abstract contract DatabaseClient {
     IContractDatabase internal constant DATABASE = IContractDatabase(0x0000000000000000000000000000000000007102);
     bytes32 private constant SALT = "DatabaseClient";
 
-    /// @dev Of this contract, as it was constructed.
-    bytes32 private immutable _constructed;
-    /// @dev The one contract that `_constructed` is meant for; 0: whoever runs this code.
-    address private immutable _for;
-    /// @notice Who may name the next version.
+    /// @dev The database that the constructor opened or inherited.
+    bytes32 private immutable _initialDatabase;
+    /// @dev The only address that may use `_initialDatabase`, or 0 if any address that runs this code may use it.
+    address private immutable _boundTo;
+    /// @notice The account that may hand the database over to the next version.
     address public immutable upgrader;
 
     event HandedOver(address indexed successor);
 
     error NotUpgrader(address caller);
-    /// @notice No contract, or one that was not made for this database.
+    /// @notice The successor is not a contract, or was not deployed for this database.
     error InvalidSuccessor(address next);
 
     modifier onlyUpgrader() {
@@ -31,57 +32,59 @@ abstract contract DatabaseClient {
         _;
     }
 
-    /// @param inherited database of the version before, which must call `handOver` before this one writes; 0 opens a new one
-    /// @param upgrader_ who may call `handOver` here
+    /// @param inherited The database of the previous version, or 0 to open a new one. The previous version must call
+    /// `handOver` before this one can write.
+    /// @param upgrader_ The account that may call `handOver` on this contract.
     constructor(bytes32 inherited, address upgrader_) {
         upgrader = upgrader_;
         if (inherited != 0 && DATABASE.ownerOf(inherited) == address(0)) revert IContractDatabase.UnknownDatabase(inherited);
-        _for = inherited == 0 ? address(this) : address(0);
-        _constructed = inherited == 0 ? DATABASE.open(SALT) : inherited;
+        _boundTo = inherited == 0 ? address(this) : address(0);
+        _initialDatabase = inherited == 0 ? DATABASE.open(SALT) : inherited;
     }
 
-    /// @notice Opens the database of a proxy, which the constructor does not see.
+    /// @notice Opens the database of a proxy. Call it in the initializer, because the constructor does not run for the
+    /// proxy.
     function _openDatabase() internal {
         DATABASE.open(SALT);
     }
 
-    /// @notice The database of this contract and of the versions before it.
+    /// @notice Returns the database that this contract shares with its previous versions.
     function database() public view returns (bytes32) {
-        return _for == address(this) || _for == address(0) ? _constructed : keccak256(abi.encode(address(this), SALT));
+        return _boundTo == address(this) || _boundTo == address(0) ? _initialDatabase : keccak256(abi.encode(address(this), SALT));
     }
 
-    /// @notice Gives the database to the next version, which must have been made for it: from now on that one writes, and nobody
-    /// else who did. It can give it back in the same way.
+    /// @notice Transfers the database to the next version, which must have been deployed for it. All previous writers
+    /// lose their access. The next version can transfer the database back in the same way.
     function handOver(address next) external onlyUpgrader {
-        (bool answered, bytes memory theirs) = next.staticcall(abi.encodeCall(this.database, ()));
-        bool isMeant = answered && theirs.length == 32 && bytes32(theirs) == database();
-        if (!isMeant || next == address(this)) revert InvalidSuccessor(next);
+        (bool success, bytes memory returned) = next.staticcall(abi.encodeCall(this.database, ()));
+        bool sameDatabase = success && returned.length == 32 && bytes32(returned) == database();
+        if (!sameDatabase || next == address(this)) revert InvalidSuccessor(next);
         DATABASE.offer(database(), next);
         DatabaseClient(next).takeOver();
         emit HandedOver(next);
     }
 
-    /// @notice Accepts the database, if it is offered to this contract.
+    /// @notice Accepts the database. Reverts unless it has been offered to this contract.
     function takeOver() external {
         DATABASE.accept(database());
         _onTakeOver();
     }
 
-    /// @dev Runs when the version before has handed its database over: the place to make tables that it did not have.
+    /// @dev Called after the previous version has handed over its database. Override it to declare new tables.
     function _onTakeOver() internal virtual {}
 
-    /// @notice Whether this contract may write.
+    /// @notice Returns whether this contract owns the database and may therefore write to it.
     function isActive() public view returns (bool) {
         return DATABASE.ownerOf(database()) == address(this);
     }
 
-    /// @notice The version that has the database now; 0 if it is this one.
+    /// @notice Returns the version that currently owns the database, or 0 if this contract owns it.
     function successor() public view returns (address owner) {
         owner = DATABASE.ownerOf(database());
         if (owner == address(this)) return address(0);
     }
 
-    // Records: any ABI-encodable type, encoded and decoded by the derived contract.
+    // Records. The derived contract encodes and decodes the values, so they can have any ABI-encodable type.
 
     function _put(bytes32 table, bytes32 key, bytes memory value) internal {
         DATABASE.put(database(), table, key, value);
@@ -103,19 +106,19 @@ abstract contract DatabaseClient {
         return DATABASE.count(database(), table);
     }
 
-    /// @return keys in the order in which they were first put
-    /// @return next cursor of the next page; 0 at the end
+    /// @return keys The keys, in insertion order.
+    /// @return next The cursor of the next page, or 0 after the last page.
     function _scan(bytes32 table, uint256 cursor, uint256 limit) internal view returns (bytes32[] memory keys, uint256 next) {
         return DATABASE.scan(database(), table, cursor, limit);
     }
 
-    // Numbers: values of up to 27 bytes stand in their slot, so one below 2**216 is cheapest.
+    // Numbers. Values of up to 27 bytes are stored inline in their slot, so numbers below 2**216 cost the least gas.
 
     function _putUint(bytes32 table, bytes32 key, uint256 value) internal {
         DATABASE.put(database(), table, key, value < 1 << 216 ? abi.encodePacked(uint216(value)) : abi.encodePacked(value));
     }
 
-    /// @notice 0 for a key that is not there.
+    /// @notice Returns the number stored under `key`, or 0 if the key does not exist.
     function _getUint(bytes32 table, bytes32 key) internal view returns (uint256) {
         bytes32[] memory keys = new bytes32[](1);
         keys[0] = key;

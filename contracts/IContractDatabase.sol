@@ -1,136 +1,174 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {IPrecompile} from "./IPrecompile.sol";
 import {IThings} from "./IThings.sol";
 
 /// @title Contract Database, the precompile at 0x0000000000000000000000000000000000007102
-/// @notice Tables and time series that stay when the contract that wrote them is replaced, and proofs of data from
-/// outside. Everything stands in the account's storage, so the state root covers it and eth_getProof shows it.
-interface IContractDatabase {
-    /// @notice What events say of a change. Keys: where it was. Values: what was written, so that everything can be rebuilt
-    /// from them. None: nothing.
+/// @notice Stores tables and time series that outlive the contract that wrote them, and verifies off-chain data. All data is kept in
+/// the precompile's account storage, so the state root commits to it and eth_getProof can prove it.
+interface IContractDatabase is IPrecompile {
+    /// @notice The level of detail of a database's events. Keys: the key that changed. Values: the data written, from which an
+    /// indexer can rebuild the database. None: no events.
     enum Events { Keys, Values, None }
 
-    /// @notice Equal: finds the rows with a value. Unique: the one row that may have it. Sorted: also ranges of values, as
-    /// numbers of up to 8 bytes.
+    /// @notice Equal: finds the rows with a given value. Unique: allows at most one row for each value. Sorted: also supports range
+    /// queries, on unsigned numbers of up to 8 bytes.
     enum IndexKind { Equal, Unique, Sorted }
 
-    /// @notice An index of rows by `length` bytes at `offset` of their values, as a big-endian number.
+    /// @notice An index on the `length` bytes at `offset` in each row, read as a big-endian number.
     struct Index { IndexKind kind; uint16 offset; uint8 length; }
 
-    /// @notice Whose word about a thing counts. Signed: that of any of the keys. Quorum: that of more than two thirds of
-    /// them. Attested: that of an entity attestation token under the policy. Content: nobody's; the identifier decides.
+    /// @notice The proof that a provider requires for a thing's data. Signed: a signature by any of its keys. Quorum: signatures by
+    /// more than two thirds of them. Attested: an attestation token that satisfies its policy. Content: a matching content identifier.
     enum ProviderKind { Signed, Quorum, Attested, Content }
+
+    /// @notice The reason for InvalidProvider.
+    enum ProviderFault {
+        /// Signed and Quorum providers need keys, and the other kinds must not have any.
+        Keys,
+        /// Attested providers need a policy, and the other kinds must not have one.
+        Policy,
+        /// A key is listed twice.
+        DuplicateKey
+    }
+
+    /// @notice The reason for InvalidFetch.
+    enum FetchFault {
+        /// The provider is of kind Content; use fetchContent.
+        ContentProvider,
+        /// The provider belongs to another thing than the one in the request.
+        OtherThing,
+        /// The value of maxResultBytes is less than the requested length.
+        ResultTooSmall
+    }
 
     event OwnerSet(bytes32 indexed database, address indexed owner);
     event Offered(bytes32 indexed database, address indexed to);
-    event WriterSet(bytes32 indexed database, bytes32 indexed table, address indexed account, bool writes);
+    event WriterSet(bytes32 indexed database, bytes32 indexed table, address indexed account, bool allowed);
     event EventsSet(bytes32 indexed database, Events events);
     event Declared(bytes32 indexed database, bytes32 indexed table, string columns);
-    /// @notice With Events.Keys: the row of a key, or the entries of a time in milliseconds, are others now.
+    /// @notice Emitted with Events.Keys when a row or series changes. For a series, `key` is the time of the entry in milliseconds.
     event Changed(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key);
-    // With Events.Values:
+    // Emitted with Events.Values:
     event Written(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key, bytes value);
     event FieldWritten(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key, uint256 offset, uint256 length, uint256 value);
     event Appended(bytes32 indexed database, bytes32 indexed series, uint64 timeMs, bytes value);
-    event Corrected(bytes32 indexed database, bytes32 indexed series, uint64 timeMs, uint256 place, bytes value);
-    // With both:
+    event Corrected(bytes32 indexed database, bytes32 indexed series, uint64 timeMs, uint256 position, bytes value);
+    // Emitted with Events.Keys and Events.Values:
     event Removed(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key);
-    event EntryRemoved(bytes32 indexed database, bytes32 indexed series, uint64 timeMs, uint256 place);
-    /// @notice The earliest `removed` entries are gone.
+    event EntryRemoved(bytes32 indexed database, bytes32 indexed series, uint64 timeMs, uint256 position);
+    /// @notice Emitted when the `removed` oldest entries of a series are deleted.
     event Trimmed(bytes32 indexed database, bytes32 indexed series, uint256 removed);
     event ProviderSet(bytes32 indexed provider, address indexed owner, ProviderKind kind);
 
+    /// @notice Database {database} does not exist; create it with open.
     error UnknownDatabase(bytes32 database);
+    /// @notice Database {database} already exists; use another salt.
     error AlreadyOpen(bytes32 database);
+    /// @notice Provider {provider} does not exist.
     error UnknownProvider(bytes32 provider);
+    /// @notice The table has no index {index}.
     error UnknownIndex(uint8 index);
-    error NotAuthorized(address caller);
-    error NoValue();
-    /// @notice Rows of a table are either added, and numbered, or put under keys of their own; the first one decides.
-    error OtherKeys(bytes32 table);
-    /// @notice Another row has this value in a unique index.
+    /// @notice Index {index} is not sorted, and only a sorted index supports range queries.
+    error IndexNotSorted(uint8 index);
+    /// @notice Table {table} must be declared before its first row is written.
+    error TableInUse(bytes32 table);
+    /// @notice Table {table} cannot mix numbered rows (add) with custom keys (put). Its first row determines the mode.
+    error KeyModeMismatch(bytes32 table);
+    /// @notice Another row already has this value in unique index {index}.
     error NotUnique(uint8 index);
-    /// @notice A row's value ends before these bytes, or they are none or more than 32.
+    /// @notice The field of {length} bytes at offset {offset} is invalid. A field must have 1 to 32 bytes and lie within the row.
     error InvalidField(uint256 offset, uint256 length);
-    error LimitExceeded(string what, uint256 limit);
-    error InvalidEvidence();
+    /// @notice The provider is invalid. {fault}.
+    error InvalidProvider(ProviderFault fault);
+    /// @notice The fetch is invalid. {fault}.
+    error InvalidFetch(FetchFault fault);
+    /// @notice The key, policy, signature or attestation token is invalid.
+    error InvalidAttestation();
+    /// @notice The content identifier is invalid, or the blocks do not prove the requested range.
     error InvalidContent();
 
     // Databases
 
-    /// @return database keccak256(abi.encode(msg.sender, salt)), which is the caller's
+    /// @notice Creates a database that the caller owns.
+    /// @return database keccak256(abi.encode(msg.sender, salt)).
     function open(bytes32 salt) external returns (bytes32 database);
-    /// @return owner 0 if nobody opened it
+    /// @return owner Zero if the database does not exist.
     function ownerOf(bytes32 database) external view returns (address owner);
-    /// @notice Nothing changes until `to` accepts; 0 takes the offer back.
+    /// @notice Offers ownership to `to`. The owner does not change until `to` accepts. The zero address withdraws the offer.
     function offer(bytes32 database, address to) external;
-    /// @notice Makes a database that was offered to the caller its own. Writers of the owner before write no more.
+    /// @notice Takes ownership of a database that was offered to the caller. The previous owner's writers lose their access.
     function accept(bytes32 database) external;
     function setEvents(bytes32 database, Events events) external;
-    /// @notice Lets an account write into the table and the series of one name, beside the owner.
-    function setWriter(bytes32 database, bytes32 table, address account, bool writes) external;
-    function mayWrite(bytes32 database, bytes32 table, address account) external view returns (bool);
+    /// @notice Grants or revokes write access to the table and the series named `table`. The owner can always write.
+    function setWriter(bytes32 database, bytes32 table, address account, bool allowed) external;
+    function canWrite(bytes32 database, bytes32 table, address account) external view returns (bool);
     function writers(bytes32 database, uint256 cursor, uint256 limit) external view returns (address[] memory accounts, bytes32[] memory tables, uint256 next);
 
-    // Tables. Pages: `cursor` is 0 or a `next` that is not 0, and a `next` of 0 is the end; `limit` is at most 256, which 0 stands for.
+    // Tables. In paginated functions, `cursor` is 0 for the first page and otherwise the `next` of the previous page. A `next` of 0
+    // marks the last page. `limit` is capped at 256, and 0 also means 256.
 
-    /// @notice Says what rows will have, before the first one. In such a table the first bytes of a row, 31 if rows are
-    /// numbered and 27 if not, cost one slot to read or write.
-    /// @param columns for tools: "uint8 status, address indexed customer, string origin"; may be empty
+    /// @notice Declares the columns and indexes of a table, which must not have had a row yet. In a declared table, the first bytes of a
+    /// row are read and written at the cost of one slot: 31 bytes if rows are numbered, and 27 bytes if they have custom keys.
+    /// @param columns A description for tools, such as "uint8 status, address indexed customer, string origin". May be empty.
     function declare(bytes32 database, bytes32 table, string calldata columns, Index[] calldata indexes) external;
     function columnsOf(bytes32 database, bytes32 table) external view returns (string memory columns, Index[] memory indexes);
-    /// @notice Adds a row under the next number, from 1.
+    /// @notice Adds a row whose key is the next row number. Row numbers start at 1.
     function add(bytes32 database, bytes32 table, bytes calldata value) external returns (bytes32 key);
     function put(bytes32 database, bytes32 table, bytes32 key, bytes calldata value) external;
     function putMany(bytes32 database, bytes32 table, bytes32[] calldata keys, bytes[] calldata values) external;
     function get(bytes32 database, bytes32 table, bytes32 key) external view returns (bytes memory value);
-    /// @notice Empty bytes for keys that are not there.
+    /// @notice Returns the value of each key, or empty bytes if the row does not exist.
     function getMany(bytes32 database, bytes32 table, bytes32[] calldata keys) external view returns (bytes[] memory values);
     function exists(bytes32 database, bytes32 table, bytes32 key) external view returns (bool);
     function remove(bytes32 database, bytes32 table, bytes32 key) external;
     function count(bytes32 database, bytes32 table) external view returns (uint256);
-    /// @return value `length` bytes at `offset` of the row's value, as a big-endian number
+    /// @return value The `length` bytes at `offset` in the row, as a big-endian number.
     function field(bytes32 database, bytes32 table, bytes32 key, uint256 offset, uint256 length) external view returns (uint256 value);
     function setField(bytes32 database, bytes32 table, bytes32 key, uint256 offset, uint256 length, uint256 value) external;
-    /// @notice Keys alone, in the order in which they were first put.
+    /// @notice Returns a page of keys in insertion order.
     function scan(bytes32 database, bytes32 table, uint256 cursor, uint256 limit) external view returns (bytes32[] memory keys, uint256 next);
     function rows(bytes32 database, bytes32 table, uint256 cursor, uint256 limit, bool newestFirst) external view returns (bytes32[] memory keys, bytes[] memory values, uint256 next);
-    /// @return fields `length` bytes of each row, one after the other, in the order of `scan`
+    /// @return fields The `length` bytes at `offset` in each row, concatenated in insertion order.
     function column(bytes32 database, bytes32 table, uint256 offset, uint256 length, uint256 cursor, uint256 limit) external view returns (bytes memory fields, uint256 next);
-    /// @notice Rows with a value from `from` to `to`, both included, in an index of the table; by value, then as in `scan`.
+    /// @notice Returns the rows whose indexed value lies between `from` and `to`, inclusive. They are sorted by value and then by
+    /// insertion order.
     function find(bytes32 database, bytes32 table, uint8 index, uint256 from, uint256 to, uint256 cursor, uint256 limit, bool newestFirst) external view returns (bytes32[] memory keys, bytes[] memory values, uint256 next);
-    /// @return slot where the row begins; docs/contract-database.md says what it and the next one hold
+    /// @return slot The first storage slot of the row. See docs/reference/contract-database.md for the layout.
     function slotOf(bytes32 database, bytes32 table, bytes32 key) external view returns (bytes32 slot);
 
-    // Time series. Entries may come late: they are kept by time, and within one time as they came. `place` counts those of one time,
-    // from 0.
+    // Time series. Entries may arrive out of order. They are sorted by time, and entries with the same time stay in insertion order.
+    // `position` selects one of the entries with the same time, starting at 0.
 
     function append(bytes32 database, bytes32 series, uint64 timeMs, bytes calldata value) external;
     function appendMany(bytes32 database, bytes32 series, uint64[] calldata timesMs, bytes[] calldata values) external;
-    function correct(bytes32 database, bytes32 series, uint64 timeMs, uint256 place, bytes calldata value) external;
-    function removeEntry(bytes32 database, bytes32 series, uint64 timeMs, uint256 place) external;
+    function correct(bytes32 database, bytes32 series, uint64 timeMs, uint256 position, bytes calldata value) external;
+    function removeEntry(bytes32 database, bytes32 series, uint64 timeMs, uint256 position) external;
     function range(bytes32 database, bytes32 series, uint64 fromMs, uint64 toMs, uint256 cursor, uint256 limit, bool newestFirst) external view returns (uint64[] memory timesMs, bytes[] memory values, uint256 next);
     function latestEntry(bytes32 database, bytes32 series) external view returns (uint64 timeMs, bytes memory value);
-    /// @notice Drops the earliest entries, up to `limit`, of times before `beforeMs`.
-    /// @return removed how many there were
+    /// @notice Deletes up to `limit` of the oldest entries whose time is before `beforeMs`.
+    /// @return removed The number of entries deleted.
     function trim(bytes32 database, bytes32 series, uint64 beforeMs, uint256 limit) external returns (uint256 removed);
 
-    // Data from outside
+    // Off-chain data
 
-    /// @param keys for Signed and Quorum: COSE_Keys (RFC 9052)
-    /// @param policy for Attested: CBOR {1: [issuer COSE_Key], 2: largest age in s, 3: debug status, 4: [measurement digest]}
-    /// @return provider keccak256(abi.encode(msg.sender, kind, thing)), whose keys and policy are replaced if it is there
+    /// @notice Creates a provider, or replaces the keys and policy of an existing one.
+    /// @param keys For Signed and Quorum: COSE_Keys (RFC 9052).
+    /// @param policy For Attested: CBOR {1: [issuer COSE_Key], 2: maximum age in seconds, 3: debug status, 4: [measurement digest]}.
+    /// @return provider keccak256(abi.encode(msg.sender, kind, thing)).
     function setProvider(ProviderKind kind, bytes32 thing, bytes[] calldata keys, bytes calldata policy) external returns (bytes32 provider);
     function providerOf(bytes32 provider) external view returns (address owner, ProviderKind kind, bytes32 thing, bytes[] memory keys, bytes memory policy);
-    /// @notice A request to the provider's thing whose answer must also be proved by the provider. The callback is that of
-    /// IThings, to the caller.
+    /// @notice Sends a request to the provider's thing. The response must also carry the proof that the provider requires. The caller
+    /// receives the same callback as for IThings.request.
     function fetch(bytes32 provider, IThings.Request calldata request) external payable returns (uint256 requestId);
-    /// @notice A request for bytes of a file by content identifier (CIDv0, CIDv1); length 0: to its end.
+    /// @notice Requests a byte range of a file by its content identifier (CIDv0 or CIDv1). A `length` of 0 reads to the end.
     function fetchContent(bytes calldata cid, uint64 offset, uint32 length, IThings.Request calldata request) external payable returns (uint256 requestId);
-    /// @param blocks those on the way to the bytes, depth first; raw or UnixFS in dag-pb
+    /// @notice Verifies blocks against a content identifier and returns a byte range of the file.
+    /// @param blocks The raw or UnixFS (dag-pb) blocks on the path to the range, in depth-first order.
     function verifyContent(bytes calldata cid, uint64 offset, uint32 length, bytes[] calldata blocks) external view returns (bytes memory data);
-    /// @param evidence entity attestation token (RFC 9711) in COSE_Sign1 or COSE_Sign
-    /// @return claims CBOR, as signed
-    function verifyEvidence(bytes calldata policy, bytes32 nonce, bytes calldata evidence) external view returns (bytes memory claims);
+    /// @notice Verifies an attestation token against a policy and a nonce.
+    /// @param evidence An Entity Attestation Token (RFC 9711) in a COSE_Sign1 or COSE_Sign.
+    /// @return claims The signed claims in CBOR.
+    function verifyAttestation(bytes calldata policy, bytes32 nonce, bytes calldata evidence) external view returns (bytes memory claims);
 }

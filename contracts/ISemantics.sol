@@ -1,26 +1,40 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {IPrecompile} from "./IPrecompile.sol";
+
 /// @title Semantics, the precompile at 0x0000000000000000000000000000000000007103
-/// @notice Brings payloads of devices, and events and calls of contracts, into one general form with exact numbers and
-/// units. A number is `number * 10**exponent`; nothing is ever computed in floating point.
-interface ISemantics {
+/// @notice Decodes device payloads, contract events and contract calls into observations with exact numbers and units. A number
+/// is `number * 10**exponent`. No computation uses floating point.
+interface ISemantics is IPrecompile {
     enum Format { Json, Cbor, SenmlJson, SenmlCbor, Binary, Epcis, AbiEvent, AbiCall, Protobuf, Sparkplug, Text, MessagePack, Xml, MBus }
 
-    /// @notice Position: `number` holds latitude in its high and longitude in its low 128 bits, both int128 in units of
-    /// 1e-7 degree, WGS 84.
+    /// @notice The type of a value. For a Position, `number` holds the WGS 84 latitude in its high 128 bits and the longitude in its
+    /// low 128 bits, each as an int128 in units of 1e-7 degrees.
     enum ValueKind { Number, Text, Bool, Bytes, Position }
 
-    /// @notice Who vouched for a value, the strongest last: nobody but its source; one gateway of the thing; more than two thirds
-    /// of them; the thing itself, by its signature.
-    enum Voucher { None, Gateway, Gateways, Thing }
+    /// @notice The strength of the proof behind a value, in ascending order. None: an account recorded it. Gateway: one of the
+    /// thing's gateways attested it. Quorum: more than two thirds of them did. Device: the device signed it.
+    enum TrustLevel { None, Gateway, Quorum, Device }
 
-    /// @param property keccak256 of the IRI's bytes
-    /// @param iri a term of a public vocabulary: SOSA, SAREF, QUDT, GS1
-    /// @param unit case-sensitive UCUM; empty for none
-    /// @param exponent scale of canonical numbers
-    /// @param minimum least canonical number, at that scale
-    /// @param maximum largest canonical number, at that scale
+    /// @notice The reason for InvalidBinding.
+    enum BindingFault {
+        /// An event needs a mapping of format AbiEvent, and a function needs one of format AbiCall.
+        WrongFormat,
+        /// The mapping decodes an anonymous event, which has no topic to bind.
+        AnonymousEvent,
+        /// The mapping decodes another event.
+        OtherEvent,
+        /// The mapping decodes another function.
+        OtherFunction
+    }
+
+    /// @param property The keccak256 hash of the IRI.
+    /// @param iri A term from a public vocabulary, such as SOSA, SAREF, QUDT or GS1.
+    /// @param unit A case-sensitive UCUM unit, or empty.
+    /// @param exponent The scale of the property's numbers.
+    /// @param minimum The lowest valid number at that scale.
+    /// @param maximum The highest valid number at that scale.
     struct Property {
         bytes32 property;
         string iri;
@@ -31,10 +45,10 @@ interface ISemantics {
         int256 maximum;
     }
 
-    /// @param subject the thing, or the asset that it is about
-    /// @param number value of Number, Bool (0 or 1) and Position
-    /// @param data value of Text and Bytes
-    /// @param timeMs unix milliseconds
+    /// @param subject The thing or asset that the observation describes.
+    /// @param number The value of a Number, Bool (0 or 1) or Position.
+    /// @param data The value of a Text or Bytes.
+    /// @param timeMs The time of the observation in Unix milliseconds.
     struct Observation {
         bytes32 subject;
         bytes32 property;
@@ -48,72 +62,92 @@ interface ISemantics {
 
     event ModelDefined(bytes32 indexed model, string iri);
     event MappingDefined(bytes32 indexed mappingId, bytes32 indexed model, Format format);
-    /// @notice A zero mapping ends the binding.
+    /// @notice Emitted when an event is bound to a mapping. A zero `mappingId` means that the binding was removed.
     event EventBound(address indexed emitter, bytes32 indexed topic0, bytes32 indexed mappingId);
-    /// @notice A zero mapping ends the binding.
+    /// @notice Emitted when a function is bound to a mapping. A zero `mappingId` means that the binding was removed.
     event CallBound(address indexed target, bytes4 indexed selector, bytes32 indexed mappingId);
-    /// @param source the account that recorded it, as bytes32; the thing, if a thing said it
+    /// @param source The thing that reported the observation, or the account that recorded it, as bytes32.
     event Observed(bytes32 indexed source, bytes32 indexed subject, bytes32 indexed property, bytes32 mappingId, Observation observation, bytes32 payloadHash);
-    /// @notice A value of a payload that does not count, while others of it do.
-    /// @param property zero: what is inside a message could not be read
-    /// @param reason the error that the value alone would have got, ABI-encoded
-    event LeftOut(bytes32 indexed source, bytes32 indexed mappingId, bytes32 indexed property, bytes reason, bytes32 payloadHash);
+    /// @notice Emitted for a value that was rejected while the rest of its payload was accepted.
+    /// @param property The rejected property, or zero if a nested part of the payload could not be decoded.
+    /// @param reason The ABI-encoded error that a payload with only this value would revert with.
+    event ValueRejected(bytes32 indexed source, bytes32 indexed mappingId, bytes32 indexed property, bytes reason, bytes32 payloadHash);
 
+    /// @notice Model {model} is not defined.
     error UnknownModel(bytes32 model);
+    /// @notice Mapping {mappingId} is not defined.
     error UnknownMapping(bytes32 mappingId);
-    error InvalidModel(string reason);
-    /// @param reason where in the document, and what to change; also for units and queries that are no such
-    error InvalidMapping(string reason);
-    /// @param offset byte of the payload; in SenML and EPCIS the position of the record or event
+    /// @notice The model is invalid.
+    /// @dev The error message of eth_call and eth_estimateGas names the offending field.
+    error InvalidModel();
+    /// @notice The mapping is invalid.
+    /// @dev The error message of eth_call and eth_estimateGas names the offending member and the fix.
+    error InvalidMapping();
+    /// @notice The mapping cannot be bound. {fault}.
+    error InvalidBinding(BindingFault fault);
+    /// @notice The two mappings use different models.
+    error ModelMismatch();
+    /// @notice The JSONPath query is invalid at byte {offset}.
+    error InvalidQuery(uint256 offset);
+    /// @notice The unit is not a valid UCUM unit, or has no exact conversion.
+    error InvalidUnit();
+    /// @notice The payload is malformed at offset {offset}, or a value has the wrong type.
+    /// @param offset The byte offset in the payload. For SenML and EPCIS, it is the index of the record or event.
     error MalformedPayload(uint256 offset);
-    error Incommensurable(string from, string to);
+    /// @notice The units have different dimensions and cannot be converted.
+    error Incommensurable();
+    /// @notice The exact result needs more digits than the exponent allows.
     error Inexact();
+    /// @notice The value is outside the range of property {property}.
+    /// @param property Zero if the result of a conversion does not fit in an int256.
     error OutOfRange(bytes32 property);
-    error NoValue();
-    error LimitExceeded(string what, uint256 limit);
-    error NotAuthorized(address caller);
 
-    /// @return model keccak256(abi.encode(iri, properties)); defining it again changes nothing
+    /// @notice Defines a model. Defining the same model again has no effect.
+    /// @return model keccak256(abi.encode(iri, properties)).
     function defineModel(string calldata iri, Property[] calldata properties) external returns (bytes32 model);
     function modelOf(bytes32 model) external view returns (string memory iri, Property[] memory properties);
-    /// @param program a JSON document, see docs/mappings.md
-    /// @return mappingId keccak256(abi.encode(model, format, program)); defining it again changes nothing
+    /// @notice Defines a mapping. Defining the same mapping again has no effect.
+    /// @param program A JSON document, as described in docs/reference/mappings.md.
+    /// @return mappingId keccak256(abi.encode(model, format, program)).
     function defineMapping(bytes32 model, Format format, bytes calldata program) external returns (bytes32 mappingId);
     function mappingOf(bytes32 mappingId) external view returns (bytes32 model, Format format, bytes memory program);
 
-    /// @notice Observations without a time of their own have the block's.
+    /// @notice Decodes a payload without storing anything. Observations without a timestamp get the block time.
     function normalize(bytes32 mappingId, bytes32 subject, bytes calldata payload) external view returns (Observation[] memory);
-    /// @notice Writes what one mapping reads in the way of another one of the same model.
+    /// @notice Decodes a payload with mapping `from` and encodes it with mapping `to`. Both must use the same model.
     function translate(bytes32 from, bytes32 to, bytes32 subject, bytes calldata payload) external view returns (bytes memory);
-    /// @notice Normalizes, keeps each value as the caller's latest and emits Observed, and LeftOut for what cannot be read. The source is
-    /// always the caller. Of several values of one property and time in a payload the first is the latest.
+    /// @notice Decodes a payload, stores the latest values with the caller as their source, and emits Observed or ValueRejected for
+    /// each value. If a payload has several values with the same property and time, the first one becomes the latest value.
     function record(bytes32 mappingId, bytes32 subject, bytes calldata payload) external returns (uint256 observations);
-    /// @param source an account as bytes32(uint256(uint160(account))), or a thing's id
+    /// @notice Returns the latest value of a property, or reverts with NoValue.
+    /// @param source A thing, or an account as bytes32(uint256(uint160(account))).
     function latest(bytes32 source, bytes32 subject, bytes32 model, bytes32 property) external view returns (Observation memory);
 
-    /// @notice The subject of an identifier, however it is written: GS1 URNs and Digital Links, URNs of devices, MAC addresses.
-    /// @return keccak256 of its one form; of any other text, of the text itself
+    /// @notice Returns the subject for an identifier. Different notations of a GS1 URN or Digital Link, a device URN or a MAC address
+    /// yield the same subject.
+    /// @return The keccak256 hash of the canonical notation, or of the string itself if it is none of these.
     function subjectOf(string calldata identifier) external pure returns (bytes32);
-    /// @notice Who vouched for what `latest` answers.
-    function voucherOf(bytes32 source, bytes32 subject, bytes32 model, bytes32 property) external view returns (Voucher);
+    /// @notice Returns the trust level of the value that `latest` returns.
+    function trustLevelOf(bytes32 source, bytes32 subject, bytes32 model, bytes32 property) external view returns (TrustLevel);
 
-    /// @notice Reverts with Inexact if toExponent does not give enough digits.
+    /// @notice Converts a number between UCUM units. Reverts with Inexact if the result has more digits than `toExponent` allows.
     function convert(int256 number, int8 exponent, string calldata from, string calldata to, int8 toExponent) external pure returns (int256);
-    /// @notice Rounds half to even.
+    /// @notice Converts a number between UCUM units, rounding half to even.
     function convertRounded(int256 number, int8 exponent, string calldata from, string calldata to, int8 toExponent) external pure returns (int256);
-    /// @param path singular query of RFC 9535
-    /// @return kind Number, Text, Bool or Bytes
-    /// @return value abi.encode(int256 number, int8 exponent) of a Number, abi.encode(bool) of a Bool, else the bytes themselves
+    /// @notice Extracts one value from a document.
+    /// @param path A singular JSONPath query (RFC 9535).
+    /// @return kind Number, Text, Bool or Bytes.
+    /// @return value abi.encode(int256 number, int8 exponent) for a Number, abi.encode(bool) for a Bool, and otherwise the raw bytes.
     function extract(Format format, bytes calldata document, string calldata path) external pure returns (ValueKind kind, bytes memory value);
 
-    /// @notice Lets a mapping read an emitter's logs. The caller is the emitter, governance, or the emitter's deployer.
-    /// @param deployment how the deployer created it: abi.encode(uint64 nonce) for CREATE, abi.encode(bytes32 salt, bytes32
-    /// initCodeHash) for CREATE2; empty for the contract itself and for governance
+    /// @notice Binds a mapping to a contract's event. The caller must be the contract, its deployer or the Governance precompile.
+    /// @param deployment The proof that the caller deployed the contract: abi.encode(uint64 nonce) for CREATE, or
+    /// abi.encode(bytes32 salt, bytes32 initCodeHash) for CREATE2. Other callers leave it empty.
     function bindEvent(address emitter, bytes32 topic0, bytes32 mappingId, bytes calldata deployment) external;
-    /// @notice As bindEvent, for calls of a function.
+    /// @notice Binds a mapping to calls of a contract's function. The rules of bindEvent apply.
     function bindCall(address target, bytes4 selector, bytes32 mappingId, bytes calldata deployment) external;
     function unbindEvent(address emitter, bytes32 topic0, bytes calldata deployment) external;
     function unbindCall(address target, bytes4 selector, bytes calldata deployment) external;
-    /// @param topicOrSelector topic0 of an event, or a selector filled up with zeros on the right
+    /// @param topicOrSelector The topic0 of an event, or a function selector that is right-padded with zeros.
     function bindingOf(address contract_, bytes32 topicOrSelector) external view returns (bytes32 mappingId);
 }

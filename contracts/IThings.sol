@@ -1,89 +1,142 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
-/// @title Thing Communication, the precompile at 0x0000000000000000000000000000000000007101
-/// @notice Contracts name a thing and one of its affordances; gateways do the talking, and the answer arrives as a call of
-/// the contract. Things publish signed messages of their own; contracts set triggers on them, or on the time.
-/// Times are unix seconds; names that end in Ms are milliseconds.
-interface IThings {
-    /// @notice None: the thing signs nothing.
+import {IPrecompile} from "./IPrecompile.sol";
+
+/// @title Things, the precompile at 0x0000000000000000000000000000000000007101
+/// @notice Connects contracts to devices. A contract sends a request to an affordance of a thing, gateways execute it, and the result
+/// arrives as a callback. Devices also publish messages, and contracts create triggers on those messages or on the time.
+/// Times are in Unix seconds, except for names that end in Ms, which are in milliseconds.
+interface IThings is IPrecompile {
+    /// @notice The type of a thing's public key. A thing with type None does not sign its messages.
     enum KeyType { Secp256k1, P256, Ed25519, None }
 
-    /// @notice Who vouches for what a thing says, the strongest last: one of its gateways, more than two thirds of them, or the thing
-    /// itself by its signature. As a minimum None is whatever counts. The same as in ISemantics.
-    enum Voucher { None, Gateway, Gateways, Thing }
+    /// @notice The strength of the proof behind a thing's data, in ascending order. Gateway: one of its gateways attested the data.
+    /// Quorum: more than two thirds of them did. Device: the device signed it. As a minimum, None sets no requirement.
+    /// This enum is identical to ISemantics.TrustLevel.
+    enum TrustLevel { None, Gateway, Quorum, Device }
 
     enum Operation { ReadProperty, WriteProperty, InvokeAction }
 
-    /// @notice What makes a result count. Gateway: the signature of one of the request's gateways. Identical: the same
-    /// bytes, signed by more than two thirds of them. Median: numbers signed by more than two thirds, of which the lower
-    /// median is taken. Device: the thing's signature. Attested: an entity attestation token (COSE_Sign1) of the thing
-    /// with the digest as its nonce. What changes the world has one executor: WriteProperty and InvokeAction refuse
-    /// Identical and Median.
-    enum Agreement { Gateway, Identical, Median, Device, Attested }
+    /// @notice The rule that turns responses into the result of a request.
+    /// Gateway: one of the request's gateways signs the result.
+    /// Identical: more than two thirds of them sign the same bytes.
+    /// Median: more than two thirds of them sign a number each, and the result is the lower median.
+    /// Device: the device signs the result.
+    /// Attested: the device signs an attestation token (COSE_Sign1) whose nonce is the digest of the response.
+    /// WriteProperty and InvokeAction must be executed only once, so they cannot use Identical or Median.
+    enum Aggregation { Gateway, Identical, Median, Device, Attested }
 
-    enum Status { None, Pending, Queued, Settled, Fulfilled, Failed, Expired, Cancelled, Parked }
+    /// @notice The status of a request. Pending: it is waiting for a response. Queued: a gateway holds it until the device is online.
+    /// Settled: it has an outcome and its callback is scheduled. Parked: its callback failed and can be retried.
+    enum Status { None, Pending, Queued, Settled, Fulfilled, Failed, Expired, Canceled, Parked }
 
     enum TriggerKind { AtTime, Every, Threshold, Colocated, Encountered, Published }
 
     enum Comparison { Less, LessOrEqual, Equal, NotEqual, GreaterOrEqual, Greater }
 
-    // Its enums are written with their interface: alloy resolves them where IContractDatabase uses the struct.
+    /// @notice The reason for InvalidRequest.
+    enum RequestFault {
+        /// No mapping has this mappingId; define the mapping first, or use zero for the raw response.
+        UnknownMapping,
+        /// The Thing Description has no property with this name.
+        UnknownProperty,
+        /// The Thing Description has no action with this name.
+        UnknownAction,
+        /// The deadline has passed; it must be later than the block time.
+        DeadlinePassed,
+        /// The value of maxAttempts must be at least 1.
+        NoAttempts,
+        /// The values of onResult and callbackGas must not be zero.
+        MissingCallback,
+        /// WriteProperty and InvokeAction are executed only once, so they cannot use Identical or Median aggregation.
+        CommandAggregation,
+        /// Fetched data carries its own proof, so it cannot use Median aggregation.
+        FetchAggregation,
+        /// A content request must use ReadProperty and an empty input.
+        ContentOperation,
+        /// A content request without a thing cannot use Device or Attested aggregation; use Gateway or Identical.
+        ContentAggregation,
+        /// A retry must not lower callbackGas.
+        LowerCallbackGas
+    }
+
+    /// @notice The reason for InvalidReport.
+    enum ReportFault {
+        /// A failure must have a code from 1 to 9 and an empty result.
+        MalformedFailure,
+        /// Code 6 (no quorum) is only valid with Identical or Median aggregation.
+        UnexpectedNoQuorum
+    }
+
+    /// @notice The reason for InvalidTrigger.
+    enum TriggerFault {
+        /// The values of action and actionGas must not be zero.
+        MissingAction,
+        /// An Every trigger needs an interval of at least one second.
+        MissingInterval,
+        /// Colocated and Encountered triggers need two different things.
+        SameThing,
+        /// A Threshold trigger needs a property and a hysteresis below 2^255.
+        MalformedThreshold
+    }
+
+    // The enum types are qualified so that alloy can resolve them where IContractDatabase uses this struct.
     struct Request {
         bytes32 thing;
         IThings.Operation operation;
-        string affordance;      // as the thing's description names it
-        bytes input;            // JSON {"uriVariables": {...}, "data": ...}, or empty
-        bytes32 mappingId;      // reads the answer into abi.encode(ISemantics.Observation[]); 0: the answer's bytes
-        IThings.Agreement agreement;
-        uint8 minGateways;      // for Identical and Median: fewer gateways than this are refused
+        string affordance;      // The name of the property or action in the Thing Description.
+        bytes input;            // JSON {"uriVariables": {...}, "data": ...}, or empty.
+        bytes32 mappingId;      // Decodes the response into abi.encode(ISemantics.Observation[]). Zero returns the raw bytes.
+        IThings.Aggregation aggregation;
+        uint8 minGateways;      // Identical, Median: the request reverts if the thing has fewer gateways.
         uint64 deadline;
         uint8 maxAttempts;
         uint32 maxResultBytes;
-        bytes4 onResult;        // f(uint256 requestId, bytes result)
-        bytes4 onFailure;       // f(uint256 requestId, uint16 code), or 0
+        bytes4 onResult;        // The selector of f(uint256 requestId, bytes result).
+        bytes4 onFailure;       // The selector of f(uint256 requestId, uint16 code), or zero.
         uint32 callbackGas;
-        uint128 maxFeePerGas;   // wei; while gas costs more, the callback waits
+        uint128 maxFeePerGas;   // In wei. The callback is postponed while gas costs more.
     }
 
     struct Trigger {
         TriggerKind kind;
-        bytes32 thing;          // whose observations wake it
-        bytes32 otherThing;     // Colocated, Encountered
-        bytes32 model;          // Threshold, Published
-        bytes32 property;       // Threshold, Published (0: any)
-        Comparison comparison;  // Threshold
-        int256 threshold;       // Threshold, in units of 10**exponent
+        bytes32 thing;          // The thing or fleet whose observations are evaluated.
+        bytes32 otherThing;     // Colocated, Encountered.
+        bytes32 model;          // Threshold, Published.
+        bytes32 property;       // Threshold, Published. For Published, zero matches every message.
+        Comparison comparison;  // Threshold.
+        int256 threshold;       // Threshold, in units of 10**exponent.
         int8 exponent;
-        uint256 hysteresis;     // Threshold: in units of the threshold; Colocated: metres. How far back before the next firing
-        uint32 radiusMetres;    // Colocated
-        uint64 maxAge;          // seconds for which an observation counts
-        uint64 firstTime;       // AtTime, Every
-        uint64 interval;        // Every: the period; others: least time between two firings
-        uint32 maxFirings;      // 0: any number
-        bytes4 action;          // f(uint256 triggerId, bytes32 thing, bytes32 otherThing, int256 number, int8 exponent, uint64 timeMs)
+        uint256 hysteresis;     // The margin that re-arms the trigger. Threshold: in the threshold's units. Colocated: in meters.
+        uint32 radiusMeters;    // Colocated.
+        uint64 maxAge;          // The maximum age of an observation in seconds. Zero means no limit.
+        uint64 firstTime;       // AtTime, Every.
+        uint64 interval;        // Every: the period. Other kinds: the minimum time between two firings.
+        uint32 maxFirings;      // Zero means no limit.
+        bytes4 action;          // The selector of f(uint256 triggerId, bytes32 thing, bytes32 otherThing, int256 number, int8 exponent, uint64 timeMs).
         uint32 actionGas;
         uint128 maxFeePerGas;
     }
 
-    /// @notice Signed by the thing: the EIP-712 struct
+    /// @notice A message from a device. The device signs the EIP-712 struct
     /// DeviceMessage(bytes32 thing,uint64 generation,uint64 sequence,uint64 observedAtMs,bytes32 mappingId,bytes32 payloadHash)
-    /// in the domain (name "Pervade", version "1", chainId, verifyingContract 0x…7101), or a COSE_Sign1 whose payload is
-    /// its digest.
+    /// in the domain (name "Pervade", version "1", chainId, verifyingContract 0x…7101). The signature is either a raw signature or a
+    /// COSE_Sign1 whose payload is the digest.
     struct Message { bytes32 thing; uint64 sequence; uint64 observedAtMs; bytes32 mappingId; bytes payload; bytes signature; }
 
-    /// @param fleet zero: the thing is no instance of a fleet
-    /// @param values of the fleet's variables; none if the instance is retired
+    /// @param fleet The instance's fleet, or zero if the thing is not an instance.
+    /// @param values The values of the fleet's variables. Empty if the instance is retired.
     struct Instance { bytes32 fleet; string[] values; }
 
-    /// @notice A gateway vouches for a message that its thing did not sign, or for its answer to a request. It counts if `voucher`
-    /// is not None; else more gateways must say the same.
-    event Vouched(bytes32 indexed thing, bytes32 indexed payloadHash, address indexed gateway, Voucher voucher, uint64 sequence);
-    event VoucherSet(bytes32 indexed thing, Voucher least);
+    /// @notice Emitted when a gateway attests an unsigned message or a response. A `trustLevel` of None means that the message is not
+    /// accepted by this attestation, for example because more gateways must attest it.
+    event GatewayAttested(bytes32 indexed thing, bytes32 indexed payloadHash, address indexed gateway, TrustLevel trustLevel, uint64 sequence);
+    event MinTrustLevelSet(bytes32 indexed thing, TrustLevel minimum);
     event ThingRegistered(bytes32 indexed thing, address indexed owner, string id, uint64 generation);
-    /// @notice Follows ThingRegistered for a new instance; alone, the instance's values have changed.
+    /// @notice Emitted after ThingRegistered for a new instance, and on its own when the values of an instance change.
     event Enrolled(bytes32 indexed thing, bytes32 indexed fleet);
-    event AdmissionSet(bytes32 indexed fleet, uint32 places, string prefix);
+    event EnrollmentQuotaSet(bytes32 indexed fleet, uint32 quota, string prefix);
     event PresenceChanged(bytes32 indexed thing, bool offline);
     event ThingUpdated(bytes32 indexed thing, bytes32 descriptionHash);
     event ThingTransferred(bytes32 indexed thing, address indexed owner);
@@ -94,112 +147,159 @@ interface IThings {
     event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester);
     event StatusChanged(uint256 indexed requestId, Status indexed status, uint16 code, bytes32 resultHash);
     event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash);
-    event Skipped(bytes32 indexed thing, uint64 indexed sequence, uint16 code);
-    event Watched(uint256 indexed triggerId, bytes32 indexed thing, address indexed owner);
+    /// @param code One of the codes of publishBatch.
+    event MessageRejected(bytes32 indexed thing, uint64 indexed sequence, uint16 code);
+    event TriggerCreated(uint256 indexed triggerId, bytes32 indexed thing, address indexed owner);
     event Triggered(uint256 indexed triggerId, uint32 firing, bool succeeded);
-    /// @param output what the action reverted with, at most 256 bytes; empty if it ran out of gas
+    /// @param output The first 256 bytes of the action's revert data. Empty if the action ran out of gas.
     event ActionFailed(uint256 indexed triggerId, bytes output);
-    /// @param output what the callback reverted with, at most 256 bytes; empty if it ran out of gas
+    /// @param output The first 256 bytes of the callback's revert data. Empty if the callback ran out of gas.
     event CallbackFailed(uint256 indexed requestId, bytes output);
-    event TriggerSlept(uint256 indexed triggerId);
-    event Unwatched(uint256 indexed triggerId);
+    event TriggerSuspended(uint256 indexed triggerId);
+    event TriggerDeleted(uint256 indexed triggerId);
     event Funded(address indexed account, uint256 value);
     event Withdrawn(address indexed account, address to, uint256 value);
 
+    /// @notice Thing {thing} is not registered.
     error UnknownThing(bytes32 thing);
+    /// @notice Request {requestId} does not exist.
     error UnknownRequest(uint256 requestId);
+    /// @notice Trigger {triggerId} does not exist.
     error UnknownTrigger(uint256 triggerId);
-    error NotAuthorized(address caller);
-    error InvalidDescription(string reason);
-    error InvalidRequest(string reason);
+    /// @notice The Thing Description or Thing Model is invalid.
+    /// @dev The error message of eth_call and eth_estimateGas names the offending member.
+    error InvalidDescription();
+    /// @notice The values of the instance are invalid.
+    /// @dev The error message of eth_call and eth_estimateGas names the offending value.
+    error InvalidInstance();
+    /// @notice The request is invalid. {fault}.
+    error InvalidRequest(RequestFault fault);
+    /// @notice The report is invalid. {fault}.
+    error InvalidReport(ReportFault fault);
+    /// @notice The trigger is invalid. {fault}.
+    error InvalidTrigger(TriggerFault fault);
+    /// @notice The key, signature or proof is invalid, or its signer is not allowed to sign for this thing or request.
     error InvalidProof();
+    /// @notice A message with sequence number {sequence} has already been published.
     error Replayed(uint64 sequence);
+    /// @notice Mapping {mappingId} does not exist, cannot decode the payload, or decodes only times in the future from it.
+    error PayloadRejected(bytes32 mappingId);
+    /// @notice The operation is not allowed while the request's status is {status}.
     error WrongStatus(Status status);
+    /// @notice The request needs more gateways than the {gateways} available; assign gateways or lower minGateways.
     error TooFewGateways(uint256 gateways);
-    error LimitExceeded(string what, uint256 limit);
+    /// @notice A gateway is listed twice.
+    error DuplicateGateway();
+    /// @notice Thing {thing} is a fleet; use one of its instances.
+    error IsFleet(bytes32 thing);
+    /// @notice Thing {thing} is not a fleet.
+    error NotFleet(bytes32 thing);
+    /// @notice Instance {thing} inherits this setting from its fleet; change it on the fleet.
+    error InheritedFromFleet(bytes32 thing);
+    /// @notice Trigger {triggerId} has been deleted or has reached its last firing.
+    error TriggerEnded(uint256 triggerId);
+    /// @notice Trigger {triggerId} is not suspended.
+    error TriggerNotSuspended(uint256 triggerId);
+    /// @notice The funds are insufficient: {needed} wei are needed.
     error Underfunded(uint256 needed);
+    /// @notice Only a contract can create requests and triggers, because it has to receive the call.
     error CallerIsNotContract();
 
-    /// @param key 33, 64 or 65 bytes of a curve point; 32 bytes of Ed25519
-    /// @param possession the key's signature over Register(string id,address owner), so that nobody takes another's id. A
-    /// retired thing's id stays with its last owner and its last key: for anybody else that key signs
-    /// Takeover(string id,address owner,uint64 generation), with the generation that begins. Empty for a thing without a key;
-    /// if it was another's first and is retired, its last owner gives its name (32 bytes) and has it again
-    /// @return thing keccak256(bytes(id)); of a thing without a key keccak256(abi.encode(msg.sender, id)), so that nobody takes
-    /// another's name
+    /// @notice Registers a thing that the caller owns.
+    /// @param key A curve point of 33, 64 or 65 bytes, or an Ed25519 key of 32 bytes. Empty for KeyType.None.
+    /// @param possession The key's signature over Register(string id,address owner), which proves possession of the key.
+    /// A retired ID stays reserved for its last owner and its last key. To register it for another account, that key must sign
+    /// Takeover(string id,address owner,uint64 generation) with the new generation.
+    /// For a thing without a key, leave this empty. The exception is a retired thing that another account registered first: its last
+    /// owner passes the thing's 32-byte identifier to register it again.
+    /// @return thing keccak256(bytes(id)). For a thing without a key it is keccak256(abi.encode(msg.sender, id)), so that no account
+    /// can claim another's identifier.
     function register(string calldata id, KeyType keyType, bytes calldata key, bytes calldata description, bytes calldata possession) external returns (bytes32 thing);
+    /// @notice Replaces the Thing Description of a thing, or the Thing Model of a fleet.
     function update(bytes32 thing, bytes calldata description) external;
     function rotateKey(bytes32 thing, KeyType keyType, bytes calldata key) external;
     function transferThing(bytes32 thing, address owner) external;
     function retire(bytes32 thing) external;
-    /// @param gateways that may serve the thing, or none for all of the chain; requests keep the gateways they began with
+    /// @notice Sets the gateways that serve the thing. Open requests keep the gateways that they were created with.
+    /// @param gateways An empty list selects the chain's gateways.
     function assignGateways(bytes32 thing, address[] calldata gateways) external;
-    /// @notice Whose word counts for what the thing says. None: what it signs, and what requests to it settle, whatever their agreement.
-    /// Gateway, Gateways: also what one of its gateways, or more than two thirds of them, publish without its signature; weaker
-    /// words than that do not count, nor do they where the least is Thing.
-    function setVoucher(bytes32 thing, Voucher least) external;
-    function voucherOf(bytes32 thing) external view returns (Voucher least);
-    /// @param operations a bit for each: 1 << uint8(Operation); 1 << 3 to watch
+    /// @notice Sets the minimum trust level for the thing's data.
+    /// None accepts signed messages, and the results of requests with any aggregation.
+    /// Gateway and Quorum also accept unsigned messages that one of the thing's gateways, or more than two thirds of them, attest.
+    /// Device accepts only data that the device signed.
+    /// Results below the minimum still reach the requester, but do not update the latest values or fire triggers.
+    function setMinTrustLevel(bytes32 thing, TrustLevel minimum) external;
+    function minTrustLevelOf(bytes32 thing) external view returns (TrustLevel minimum);
+    /// @notice Allows `consumer` to use the thing until `expiry`.
+    /// @param operations A bit mask with 1 << uint8(Operation) for each operation, and 1 << 3 to watch the thing with triggers.
     function grant(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;
     function thingOf(bytes32 thing) external view returns (string memory id, address owner, uint64 generation, KeyType keyType, bytes memory key, bytes memory description);
     function gatewaysOf(bytes32 thing) external view returns (address[] memory);
     function grantOf(bytes32 thing, address consumer) external view returns (uint8 operations, uint64 expiry);
 
-    /// @notice Registers a Thing Model. Its instances are things with its owner, gateways, voucher and grants, which are set with the
-    /// functions above. Retiring a fleet retires its instances.
-    /// @param id with placeholders, from which the instances get theirs: urn:example:sensor:{{EUI}}
-    /// @return fleet keccak256(abi.encode(msg.sender, id))
+    /// @notice Registers a fleet with its Thing Model. The instances inherit the fleet's owner, gateways, minimum trust level and
+    /// grants, which are set with the functions above. Retiring a fleet retires its instances.
+    /// @param id The template for the IDs of the instances, such as urn:example:sensor:{{EUI}}.
+    /// @return fleet keccak256(abi.encode(msg.sender, id)).
     function registerFleet(string calldata id, bytes calldata model) external returns (bytes32 fleet);
-    /// @notice The owner adds instances, or changes their values. The fleet's gateways add new ones as far as setAdmission lets them.
-    /// @param instances for each the values of the placeholders of id and model, sorted by the placeholders' names
-    /// @return things keccak256(abi.encode(fleet, id)) of each; zero for those that a gateway did not get in
+    /// @notice Adds instances to a fleet. The owner can also change the values of existing instances. The fleet's gateways can only add
+    /// new instances, within the enrollment quota.
+    /// @param instances For each instance, the values of the placeholders in the ID and the model, sorted by placeholder name.
+    /// @return things keccak256(abi.encode(fleet, id)) for each instance, or zero if a gateway's call did not enroll it.
     function enroll(bytes32 fleet, string[][] calldata instances) external returns (bytes32[] memory things);
-    /// @notice Lets the gateways enroll `places` more devices whose ids begin with `prefix`. More than two thirds of them must ask for
-    /// a device, unless the fleet's voucher is Gateway.
-    function setAdmission(bytes32 fleet, uint32 places, string calldata prefix) external;
-    function admissionOf(bytes32 fleet) external view returns (uint32 places, string memory prefix);
+    /// @notice Allows the fleet's gateways to enroll `quota` more devices whose IDs start with `prefix`. More than two thirds of the
+    /// gateways must enroll the same device, unless the fleet's minimum trust level is Gateway.
+    function setEnrollmentQuota(bytes32 fleet, uint32 quota, string calldata prefix) external;
+    function enrollmentQuotaOf(bytes32 fleet) external view returns (uint32 quota, string memory prefix);
     function instancesOf(bytes32[] calldata things) external view returns (Instance[] memory);
 
-    /// @return value what the request costs at most
+    /// @return value The maximum cost of the request in wei.
     function quote(Request calldata request_) external view returns (uint256 value);
-    /// @notice Sets `quote` aside, from the value sent and the caller's balance here. The rest can be withdrawn.
+    /// @notice Creates a request. The value sent is added to the caller's balance in this precompile, and the quoted amount is reserved
+    /// from that balance. Unused funds can be withdrawn.
     function request(Request calldata request_) external payable returns (uint256 requestId);
     function cancel(uint256 requestId) external;
-    /// @param signature of a gateway, which keeps the request until its thing is back
+    /// @notice Records that a gateway holds the request until the device is online again.
+    /// @param signature The gateway's signature over Custody(uint256 requestId).
     function queue(uint256 requestId, bytes calldata signature) external;
-    /// @notice Anyone may bring the proof.
+    /// @notice Settles a request with a result or a failure code. Any account can submit the proof.
     function report(uint256 requestId, uint16 code, bytes calldata result, bytes calldata proof) external;
-    /// @notice Repeats a callback that failed. For the requester, who pays for it again.
-    function resume(uint256 requestId) external;
-    /// @notice The same with more gas. Whoever else than the requester asks for it sends its price along; what is not used is the
-    /// requester's.
-    function resumeWithGas(uint256 requestId, uint32 callbackGas) external payable;
+    /// @notice Retries a failed callback. Only the requester can call this, and it pays for the callback again.
+    function retryCallback(uint256 requestId) external;
+    /// @notice Retries a failed callback with more gas. A caller other than the requester must send the maximum cost of the callback as
+    /// value. Unused funds are credited to the requester.
+    function retryCallbackWithGas(uint256 requestId, uint32 callbackGas) external payable;
     function requestOf(uint256 requestId) external view returns (address requester, Request memory request_, uint64 created);
     function statusOf(uint256 requestId) external view returns (Status status, uint16 code, bytes32 resultHash);
     function resultOf(uint256 requestId) external view returns (bytes memory result);
+    /// @notice Returns a page of the thing's open requests, oldest first.
     function pending(bytes32 thing, uint256 cursor, uint256 limit) external view returns (uint256[] memory requestIds, uint256 next);
 
-    /// @notice Without a signature the caller vouches for the message, which must be one of the thing's gateways.
+    /// @notice Publishes a message. If it has no signature, the caller attests it and must be one of the thing's gateways.
     function publish(Message calldata message) external;
-    /// @return codes 0 for what was accepted. 1: unknown thing; 2: sequence seen before; 3: observed in the future;
-    /// 4: wrong signature; 5: the mapping refuses the payload; 6: too long
+    /// @notice Publishes several messages. A rejected message emits MessageRejected and does not affect the others.
+    /// @return codes For each message, 0: accepted; 1: unknown thing; 2: sequence number already used; 3: observed in the future;
+    /// 4: invalid signature; 5: the mapping rejects the payload; 6: payload or signature too long.
     function publishBatch(Message[] calldata messages) external returns (uint16[] memory codes);
-    /// @notice Whether the thing's last message was a notice of death, one with the mappingId 1. Its latest values are stale then.
+    /// @notice Returns whether the thing's last message was a death certificate, which is a message with mappingId 1. The latest values
+    /// of an offline thing are stale.
     function isOffline(bytes32 thing) external view returns (bool);
     function isPublished(bytes32 thing, uint64 sequence) external view returns (bool);
-    /// @notice The same of many messages, at most a batch: message i is of things[i], with sequences[i]. False for unknown things.
+    /// @notice Returns isPublished(things[i], sequences[i]) for up to one batch of messages. Unknown things yield false.
     function arePublished(bytes32[] calldata things, uint64[] calldata sequences) external view returns (bool[] memory);
 
-    function watch(Trigger calldata trigger) external payable returns (uint256 triggerId);
-    /// @notice As watch; weaker words than `least` do not wake it.
-    function watchVouched(Trigger calldata trigger, Voucher least) external payable returns (uint256 triggerId);
-    function leastVoucherOf(uint256 triggerId) external view returns (Voucher least);
-    /// @notice By whoever set the trigger, or owns a thing that it watches.
-    function unwatch(uint256 triggerId) external;
-    /// @notice Lets a trigger go on that slept for want of funds, or of a grant.
-    function wake(uint256 triggerId) external payable;
-    function triggerOf(uint256 triggerId) external view returns (address owner, Trigger memory trigger, uint32 firings, bool asleep);
+    /// @notice Creates a trigger that calls the caller. The value sent is added to the caller's balance in this precompile.
+    function createTrigger(Trigger calldata trigger) external payable returns (uint256 triggerId);
+    /// @notice Creates a trigger that ignores observations whose trust level is below `minimum`.
+    function createTriggerWithTrustLevel(Trigger calldata trigger, TrustLevel minimum) external payable returns (uint256 triggerId);
+    function triggerTrustLevelOf(uint256 triggerId) external view returns (TrustLevel minimum);
+    /// @notice Deletes a trigger. The caller must own the trigger or one of the things that it watches.
+    function deleteTrigger(uint256 triggerId) external;
+    /// @notice Resumes a trigger that was suspended because its owner lacked funds or a grant.
+    function resumeTrigger(uint256 triggerId) external payable;
+    function triggerOf(uint256 triggerId) external view returns (address owner, Trigger memory trigger, uint32 firings, bool suspended);
 
+    /// @notice Adds the value sent to the balance from which `account` pays for callbacks and triggers.
     function fund(address account) external payable;
     function balanceOf(address account) external view returns (uint256 free, uint256 reserved);
     function withdraw(address to, uint256 value) external;

@@ -7,43 +7,44 @@ import {Services} from "./Services.sol";
 import {ThingClient} from "./ThingClient.sol";
 import {TriggerClient} from "./TriggerClient.sol";
 
-/// @title A pervasive contract: functions, things, data that outlives it, a vocabulary, a version, and a name
-/// @notice Derive from it and write the functions. `_read`, `_write` and `_invoke` reach things, `_watch...` waits for them, `_put`
-/// and `_append` keep what they say, `latestNumber` reads it in any unit. The next version gets the address of this one, takes
-/// its data over with `handOver`, and answers to its name from then on.
+/// @title Base contract for a named, upgradable application that uses things, the Contract Database and Semantics
+/// @notice `_read`, `_write` and `_invoke` send requests to things, and the `_create...Trigger` functions react to
+/// their data. `_put` and `_append` store values, and `latestNumber` reads an observation in any unit. The next version
+/// is deployed with the address of this one. `handOver` then transfers the data and the service name to it.
 ///
-/// Whoever creates it is its `upgrader` for good. That must be an account that can call it: not a factory, such as Foundry uses for
-/// `new C{salt: ...}` in a script.
+/// The deployer becomes the permanent `upgrader`, so it must be an account that can call this contract. Do not deploy
+/// through a factory, which Foundry does for `new C{salt: ...}` in a script.
 abstract contract PervasiveContract is ThingClient, TriggerClient, DatabaseClient, SemanticClient {
-    /// @notice Where this contract is found by its name.
+    /// @notice The registry in which other contracts look up this contract by name.
     Services public immutable services;
-    /// @notice The model whose properties this contract speaks of; see Semantics.
+    /// @notice The Semantics model whose properties this contract uses.
     bytes32 public immutable vocabulary;
 
-    /// @param services_ of the network
-    /// @param name under which others find it; the next version leaves it empty, for the name is inherited
-    /// @param before the version whose data this one takes over; 0 for the first
-    /// @param vocabulary_ a model
-    constructor(Services services_, string memory name, PervasiveContract before, bytes32 vocabulary_)
-        DatabaseClient(address(before) == address(0) ? bytes32(0) : before.database(), msg.sender)
+    /// @param services_ The network's service registry.
+    /// @param name The service name to claim. Later versions pass an empty string, because they inherit the name.
+    /// @param previous The version whose data this contract takes over, or 0 for the first version.
+    /// @param vocabulary_ The ID of a Semantics model.
+    constructor(Services services_, string memory name, PervasiveContract previous, bytes32 vocabulary_)
+        DatabaseClient(address(previous) == address(0) ? bytes32(0) : previous.database(), msg.sender)
     {
         (services, vocabulary) = (services_, vocabulary_);
         if (bytes(name).length > 0) services_.claim(name);
     }
 
-    /// @return which version of the contract this is, for people
+    /// @return The human-readable version of the contract.
     function version() external pure virtual returns (string memory);
 
-    /// @notice Takes back what was sent for requests and triggers, and is not used.
+    /// @notice Withdraws unused funds that were deposited for requests and triggers.
     function withdraw(address to, uint256 value) external onlyUpgrader {
         THINGS.withdraw(to, value);
     }
 
-    /// @notice Ends a trigger. Those of a version that handed over go on, and cost, until then.
-    function unwatch(uint256 triggerId) external onlyUpgrader {
-        TRIGGERS.unwatch(triggerId);
+    /// @notice Deletes a trigger. After a handover, the triggers of the old version keep firing and costing gas until
+    /// they are deleted.
+    function deleteTrigger(uint256 triggerId) external onlyUpgrader {
+        TRIGGERS.deleteTrigger(triggerId);
     }
 
-    /// @dev Override it to let triggers run something.
+    /// @dev Override this function to handle trigger firings.
     function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64) internal virtual override {}
 }

@@ -3,28 +3,29 @@ pragma solidity ^0.8.24;
 
 import {ISemantics} from "./ISemantics.sol";
 
-/// @title Base of contracts that read canonical values
-/// @notice Nothing here is stored: what a contract trusts is the source that it names.
+/// @title Base contract for reading observations
+/// @notice This contract has no storage. The caller decides whom to trust by naming the source of each observation.
 abstract contract SemanticClient {
     ISemantics internal constant SEMANTICS = ISemantics(0x0000000000000000000000000000000000007103);
 
-    /// @notice A value is missing, too old, or not a number.
+    /// @notice The value is missing, too old, or not a number.
     error NotFresh(bytes32 source, bytes32 subject, bytes32 property);
 
-    /// @notice A weaker word than wanted is behind a value.
-    error WeakVoucher(bytes32 source, ISemantics.Voucher found);
+    /// @notice The trust level of the value is below the required minimum.
+    error TrustLevelTooLow(bytes32 source, ISemantics.TrustLevel found);
 
-    /// @return source what an account's own records are kept under
+    /// @return source The source ID under which the observations that `account` records are stored.
     function sourceOf(address account) internal pure returns (bytes32 source) {
         return bytes32(uint256(uint160(account)));
     }
 
-    /// @return property identifier of a property, from its IRI
+    /// @return property The ID of the property with this IRI.
     function propertyOf(string memory iri) internal pure returns (bytes32 property) {
         return keccak256(bytes(iri));
     }
 
-    /// @notice The latest number, no older than `maxAge` seconds, in a unit and at a scale of the caller's choice.
+    /// @notice Returns the latest number, converted to `unit` and scaled to `exponent`. Reverts if it is older than
+    /// `maxAge` seconds.
     function latestNumber(
         bytes32 source,
         bytes32 subject,
@@ -40,19 +41,19 @@ abstract contract SemanticClient {
         return SEMANTICS.convertRounded(found.number, found.exponent, found.unit, unit, exponent);
     }
 
-    /// @notice Reverts unless the latest value has at least this word behind it.
-    function requireVoucher(bytes32 source, bytes32 subject, bytes32 model, bytes32 property, ISemantics.Voucher least) internal view {
-        ISemantics.Voucher found = SEMANTICS.voucherOf(source, subject, model, property);
-        if (found < least) revert WeakVoucher(source, found);
+    /// @notice Reverts unless the latest value has at least the trust level `minimum`.
+    function requireTrustLevel(bytes32 source, bytes32 subject, bytes32 model, bytes32 property, ISemantics.TrustLevel minimum) internal view {
+        ISemantics.TrustLevel found = SEMANTICS.trustLevelOf(source, subject, model, property);
+        if (found < minimum) revert TrustLevelTooLow(source, found);
     }
 
-    /// @return latitude and longitude of a position, in units of 1e-7 degree
+    /// @notice Splits a position into its latitude and longitude, both in units of 1e-7 degrees.
     function unpackPosition(int256 number) internal pure returns (int128 latitude, int128 longitude) {
         latitude = int128(number >> 128);
         longitude = int128(number);
     }
 
-    /// @notice Records a payload in this contract's own name.
+    /// @notice Decodes a payload and records its observations with this contract as their source.
     function recordOwn(bytes32 mappingId, bytes32 subject, bytes memory payload) internal returns (uint256 observations) {
         return SEMANTICS.record(mappingId, subject, payload);
     }

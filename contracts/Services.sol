@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
-/// @notice What a service tells of the version that works now; 0 if it is itself.
+/// @notice A versioned service. `successor` returns the active version, or 0 if the called contract is the active one.
 interface IVersioned {
     function successor() external view returns (address);
 }
 
-/// @title Services by name
-/// @notice One for a network. A name belongs to the contract that claims it first, and goes with it to its next versions: who
-/// asks for the name gets the one that works now, without anybody writing it here.
+/// @title Registry of services by name
+/// @notice Deploy one per network. A name belongs to the first contract that claims it and passes to that contract's
+/// later versions. A lookup returns the active version without any update to the registry.
 contract Services {
     mapping(bytes32 nameHash => address) private claims;
 
@@ -17,7 +17,7 @@ contract Services {
     error NameTaken(string name, address by);
     error UnknownService(string name);
 
-    /// @notice Gives the calling contract a name.
+    /// @notice Claims a name for the calling contract.
     function claim(string calldata name) external {
         bytes32 nameHash = keccak256(bytes(name));
         if (claims[nameHash] != address(0)) revert NameTaken(name, claims[nameHash]);
@@ -25,11 +25,11 @@ contract Services {
         emit Claimed(nameHash, msg.sender, name);
     }
 
-    /// @return service the latest version of what claimed the name
+    /// @return service The active version of the contract that claimed the name.
     function find(string calldata name) external view returns (address service) {
         service = claims[keccak256(bytes(name))];
         if (service == address(0)) revert UnknownService(name);
-        address working = IVersioned(service).successor();
-        if (working != address(0)) service = working;
+        address active = IVersioned(service).successor();
+        if (active != address(0)) service = active;
     }
 }

@@ -4,18 +4,20 @@ pragma solidity ^0.8.24;
 import {ISemantics} from "./ISemantics.sol";
 import {IThings} from "./IThings.sol";
 
-/// @title Base of contracts that talk to things
-/// @notice `_read`, `_write` and `_invoke` make requests with sensible defaults; the answer arrives in `_onResult`, the
-/// failure in `_onFailure`. Only the precompile gets in. Requests are paid from this contract's balance there: `fund` it, or
-/// send value along. So whoever may ask spends that balance. `THINGS.withdraw` takes back what is left: give your contract a
-/// function for it.
+/// @title Base contract for sending requests to things
+/// @notice `_read`, `_write` and `_invoke` create requests with default settings. The precompile delivers the result to
+/// `_onResult` or the failure to `_onFailure`. No other caller can invoke the callbacks.
 ///
-/// Each `_read`, `_write` and `_invoke` sends the value of the whole call. A function that asks more than once makes the others
-/// with `THINGS.request(_asked(...))`; else they take the contract's own money.
+/// Requests are paid from this contract's balance at the precompile, so any caller that may create a request spends
+/// that balance. Deposit with `THINGS.fund`, or send value with the request. Add a function that calls
+/// `THINGS.withdraw` to recover unused funds.
+///
+/// Each `_read`, `_write` and `_invoke` forwards all of `msg.value`. A function that creates several requests must
+/// create the others with `THINGS.request(_buildRequest(...))`. Otherwise they draw on the contract's own ether.
 abstract contract ThingClient {
     IThings internal constant THINGS = IThings(0x0000000000000000000000000000000000007101);
 
-    /// @notice Somebody else than the precompile called a callback.
+    /// @notice An account other than the Things precompile called a callback.
     error CallerIsNotThings(address caller);
 
     modifier onlyThings() {
@@ -23,65 +25,68 @@ abstract contract ThingClient {
         _;
     }
 
-    /// @dev What requests are made with; override to change.
-    function _life() internal view virtual returns (uint64 lifeSeconds) { return 1 hours; }
-    function _attempts() internal view virtual returns (uint8) { return 4; }
-    function _resultBytes() internal view virtual returns (uint32) { return 1024; }
-    /// @dev To keep 1 KiB in a variable takes 800,000; in the Contract Database this is enough.
+    /// @dev The default request settings. Override these functions to change them.
+    function _requestLifetime() internal view virtual returns (uint64 seconds_) { return 1 hours; }
+    function _maxAttempts() internal view virtual returns (uint8) { return 4; }
+    function _maxResultBytes() internal view virtual returns (uint32) { return 1024; }
+    /// @dev Enough to store a 1 KiB result in the Contract Database. Storing it in a state variable takes 800,000 gas.
     function _callbackGas() internal view virtual returns (uint32) { return 300_000; }
-    function _feePerGas() internal view virtual returns (uint128) { return uint128(block.basefee * 4); }
-    function _gateways() internal view virtual returns (uint8) { return 4; }
+    function _maxFeePerGas() internal view virtual returns (uint128) { return uint128(block.basefee * 4); }
+    function _minGateways() internal view virtual returns (uint8) { return 4; }
 
-    /// @notice Asks for a property; by default the word of any one gateway counts.
-    function _read(bytes32 thing, string memory property, IThings.Agreement agreement) internal returns (uint256 requestId) {
-        return _request(thing, IThings.Operation.ReadProperty, property, "", agreement, 0);
+    /// @notice Requests the value of a property. With `Aggregation.Gateway`, the response of any one gateway is
+    /// accepted.
+    function _read(bytes32 thing, string memory property, IThings.Aggregation aggregation) internal returns (uint256 requestId) {
+        return _request(thing, IThings.Operation.ReadProperty, property, "", aggregation, 0);
     }
 
-    /// @notice The same, read through a semantic mapping: `_observations` makes canonical values of the result.
-    function _readThrough(bytes32 mappingId, bytes32 thing, string memory property, IThings.Agreement agreement)
+    /// @notice Requests the value of a property and decodes it with a mapping. Pass the result to `_observations`.
+    function _readThrough(bytes32 mappingId, bytes32 thing, string memory property, IThings.Aggregation aggregation)
         internal
         returns (uint256 requestId)
     {
-        return _request(thing, IThings.Operation.ReadProperty, property, "", agreement, mappingId);
+        return _request(thing, IThings.Operation.ReadProperty, property, "", aggregation, mappingId);
     }
 
-    /// @notice What the result of a request with a mapping says.
+    /// @notice Decodes the result of a request that has a mapping.
     function _observations(bytes memory result) internal pure returns (ISemantics.Observation[] memory) {
         return abi.decode(result, (ISemantics.Observation[]));
     }
 
-    /// @param data JSON
+    /// @notice Requests a write to a property.
+    /// @param data The new value, as JSON.
     function _write(bytes32 thing, string memory property, bytes memory data) internal returns (uint256 requestId) {
         bytes memory input = abi.encodePacked('{"data":', data, "}");
-        return _request(thing, IThings.Operation.WriteProperty, property, input, IThings.Agreement.Gateway, 0);
+        return _request(thing, IThings.Operation.WriteProperty, property, input, IThings.Aggregation.Gateway, 0);
     }
 
-    /// @param data JSON, or nothing
+    /// @notice Requests the invocation of an action.
+    /// @param data The input as JSON, or empty.
     function _invoke(bytes32 thing, string memory action, bytes memory data) internal returns (uint256 requestId) {
         bytes memory input = data.length == 0 ? data : abi.encodePacked('{"data":', data, "}");
-        return _request(thing, IThings.Operation.InvokeAction, action, input, IThings.Agreement.Gateway, 0);
+        return _request(thing, IThings.Operation.InvokeAction, action, input, IThings.Aggregation.Gateway, 0);
     }
 
-    /// @param input JSON {"uriVariables": {...}, "data": ...}, or empty
-    /// @param mappingId reads the answer; 0 for its bytes
+    /// @param input JSON of the form {"uriVariables": {...}, "data": ...}, or empty.
+    /// @param mappingId The mapping that decodes the response, or 0 to receive the raw bytes.
     function _request(
         bytes32 thing,
         IThings.Operation operation,
         string memory affordance,
         bytes memory input,
-        IThings.Agreement agreement,
+        IThings.Aggregation aggregation,
         bytes32 mappingId
     ) internal returns (uint256 requestId) {
-        return THINGS.request{value: msg.value}(_asked(thing, operation, affordance, input, agreement, mappingId));
+        return THINGS.request{value: msg.value}(_buildRequest(thing, operation, affordance, input, aggregation, mappingId));
     }
 
-    /// @dev A request with the defaults; also what `fetch` of the Contract Database takes.
-    function _asked(
+    /// @dev Builds a request with the default settings. The Contract Database's `fetch` takes the same struct.
+    function _buildRequest(
         bytes32 thing,
         IThings.Operation operation,
         string memory affordance,
         bytes memory input,
-        IThings.Agreement agreement,
+        IThings.Aggregation aggregation,
         bytes32 mappingId
     ) internal view returns (IThings.Request memory) {
         return IThings.Request({
@@ -90,24 +95,24 @@ abstract contract ThingClient {
             affordance: affordance,
             input: input,
             mappingId: mappingId,
-            agreement: agreement,
-            minGateways: _gateways(),
-            deadline: uint64(block.timestamp) + _life(),
-            maxAttempts: _attempts(),
-            maxResultBytes: _resultBytes(),
+            aggregation: aggregation,
+            minGateways: _minGateways(),
+            deadline: uint64(block.timestamp) + _requestLifetime(),
+            maxAttempts: _maxAttempts(),
+            maxResultBytes: _maxResultBytes(),
             onResult: this.thingResult.selector,
             onFailure: this.thingFailure.selector,
             callbackGas: _callbackGas(),
-            maxFeePerGas: _feePerGas()
+            maxFeePerGas: _maxFeePerGas()
         });
     }
 
-    /// @notice The precompile brings an answer.
+    /// @notice Receives the result of a request from the precompile.
     function thingResult(uint256 requestId, bytes calldata result) external onlyThings {
         _onResult(requestId, result);
     }
 
-    /// @notice The precompile brings a failure; the codes are those of the protocol.
+    /// @notice Receives the failure code of a request from the precompile.
     function thingFailure(uint256 requestId, uint16 code) external onlyThings {
         _onFailure(requestId, code);
     }

@@ -3,31 +3,35 @@ pragma solidity ^0.8.24;
 
 import {IThings} from "./IThings.sol";
 
-/// @title Base of contracts whose functions run by themselves
-/// @notice `_watch...` set triggers; when one fires, `_onTrigger` runs in a transaction of the protocol's own. The owners of
-/// the things must have granted this contract to watch them. Actions are paid from this contract's balance at the precompile;
-/// value that came with the call goes there with each trigger. `TRIGGERS.withdraw` takes back what is left, `TRIGGERS.unwatch`
-/// ends a trigger: give your contract functions for both.
+/// @title Base contract for reacting to triggers
+/// @notice The `_create...Trigger` functions create triggers. When one fires, `_onTrigger` runs in a system
+/// transaction. The owner of each thing must have granted this contract permission to watch it.
+///
+/// Actions are paid from this contract's balance at the precompile, and creating a trigger deposits `msg.value` there.
+/// Add functions that call `TRIGGERS.withdraw` to recover unused funds and `TRIGGERS.deleteTrigger` to delete a
+/// trigger.
 abstract contract TriggerClient {
     IThings internal constant TRIGGERS = IThings(0x0000000000000000000000000000000000007101);
 
-    /// @notice Somebody else than the precompile called an action.
+    /// @notice An account other than the Things precompile called the action.
     error CallerIsNotTriggers(address caller);
 
-    /// @dev What triggers are set with; override to change.
-    /// What an action does not use is not paid for; to ask a thing takes half a million.
+    /// @dev The gas limit of an action. Unused gas is not charged. Creating a request takes about 500,000 gas. Override
+    /// this function and the next two to change the default trigger settings.
     function _actionGas() internal view virtual returns (uint32) { return 1_000_000; }
-    /// @dev Whose word is enough; by default whatever the things' owners let count.
-    function _leastVoucher() internal view virtual returns (IThings.Voucher) { return IThings.Voucher.None; }
-    /// @dev An action that may not pay the price of gas waits. A trigger lives long, so a quiet hour's price is not its limit.
+    /// @dev The minimum trust level. By default, a trigger accepts whatever the thing's owner accepts.
+    function _minTrustLevel() internal view virtual returns (IThings.TrustLevel) { return IThings.TrustLevel.None; }
+    /// @dev An action waits while the base fee exceeds this cap. Triggers are long-lived, so the cap leaves a wide
+    /// margin.
     function _actionFeePerGas() internal view virtual returns (uint128) { return uint128(block.basefee * 4 + 1 gwei); }
 
-    /// @notice Runs when a thing's value goes beyond a threshold; again only after it was back by `hysteresis`.
-    /// @param model that the mapping of the thing's messages is of
-    /// @param property keccak256 of its IRI
-    /// @param threshold in units of 10**exponent, in the unit of the model
-    /// @param hysteresis in the same units
-    function _watchThreshold(
+    /// @notice Creates a trigger that fires when a value crosses a threshold. It fires again only after the value has
+    /// moved back by `hysteresis`.
+    /// @param model The model of the mapping that decodes the thing's messages.
+    /// @param property The keccak256 hash of the property's IRI.
+    /// @param threshold The threshold in the model's unit, scaled by 10**exponent.
+    /// @param hysteresis The hysteresis, in the same unit and scale.
+    function _createThresholdTrigger(
         bytes32 thing,
         bytes32 model,
         bytes32 property,
@@ -39,33 +43,34 @@ abstract contract TriggerClient {
         IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Threshold, thing, 0);
         (trigger.model, trigger.property, trigger.comparison) = (model, property, comparison);
         (trigger.threshold, trigger.exponent, trigger.hysteresis) = (threshold, exponent, hysteresis);
-        return TRIGGERS.watchVouched{value: msg.value}(trigger, _leastVoucher());
+        return TRIGGERS.createTriggerWithTrustLevel{value: msg.value}(trigger, _minTrustLevel());
     }
 
-    /// @notice Runs when two things are within so many metres of each other, by signed positions younger than `maxAge` seconds;
-    /// again only after they were `hysteresis` metres further apart than that.
-    function _watchMeeting(bytes32 one, bytes32 other, uint32 metres, uint256 hysteresis, uint64 maxAge, uint32 maxFirings)
+    /// @notice Creates a trigger that fires when two things are within `meters` of each other, based on signed
+    /// positions newer than `maxAge` seconds. It fires again only after they have been `hysteresis` meters farther
+    /// apart than that.
+    function _createProximityTrigger(bytes32 first, bytes32 second, uint32 meters, uint256 hysteresis, uint64 maxAge, uint32 maxFirings)
         internal
         returns (uint256 triggerId)
     {
-        IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Colocated, one, maxFirings);
-        (trigger.otherThing, trigger.radiusMetres) = (other, metres);
+        IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Colocated, first, maxFirings);
+        (trigger.otherThing, trigger.radiusMeters) = (second, meters);
         (trigger.hysteresis, trigger.maxAge) = (hysteresis, maxAge);
-        return TRIGGERS.watchVouched{value: msg.value}(trigger, _leastVoucher());
+        return TRIGGERS.createTriggerWithTrustLevel{value: msg.value}(trigger, _minTrustLevel());
     }
 
-    /// @notice Runs when both things said, within `maxAge` seconds, that they met the other one.
-    function _watchEncounter(bytes32 one, bytes32 other, uint64 maxAge, uint32 maxFirings) internal returns (uint256 triggerId) {
-        IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Encountered, one, maxFirings);
-        (trigger.otherThing, trigger.maxAge) = (other, maxAge);
-        return TRIGGERS.watchVouched{value: msg.value}(trigger, _leastVoucher());
+    /// @notice Creates a trigger that fires when two things report each other within `maxAge` seconds.
+    function _createEncounterTrigger(bytes32 first, bytes32 second, uint64 maxAge, uint32 maxFirings) internal returns (uint256 triggerId) {
+        IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Encountered, first, maxFirings);
+        (trigger.otherThing, trigger.maxAge) = (second, maxAge);
+        return TRIGGERS.createTriggerWithTrustLevel{value: msg.value}(trigger, _minTrustLevel());
     }
 
-    /// @notice Runs at `firstTime` and then every `interval` seconds.
-    function _watchTime(uint64 firstTime, uint64 interval, uint32 maxFirings) internal returns (uint256 triggerId) {
+    /// @notice Creates a trigger that fires at `firstTime` and then every `interval` seconds.
+    function _createTimeTrigger(uint64 firstTime, uint64 interval, uint32 maxFirings) internal returns (uint256 triggerId) {
         IThings.Trigger memory trigger = _trigger(IThings.TriggerKind.Every, 0, maxFirings);
         (trigger.firstTime, trigger.interval) = (firstTime, interval);
-        return TRIGGERS.watchVouched{value: msg.value}(trigger, _leastVoucher());
+        return TRIGGERS.createTriggerWithTrustLevel{value: msg.value}(trigger, _minTrustLevel());
     }
 
     function _trigger(IThings.TriggerKind kind, bytes32 thing, uint32 maxFirings)
@@ -77,7 +82,7 @@ abstract contract TriggerClient {
         (trigger.action, trigger.actionGas, trigger.maxFeePerGas) = (this.triggered.selector, _actionGas(), _actionFeePerGas());
     }
 
-    /// @notice The precompile says that a trigger fired.
+    /// @notice Receives a trigger firing from the precompile.
     function triggered(uint256 triggerId, bytes32 thing, bytes32 otherThing, int256 number, int8 exponent, uint64 timeMs) external {
         if (msg.sender != address(TRIGGERS)) revert CallerIsNotTriggers(msg.sender);
         _onTrigger(triggerId, thing, otherThing, number, exponent, timeMs);

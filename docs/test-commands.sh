@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Runs the shell blocks marked `sh,test` in README.md, docs/ and clients/ against a development node, a fresh one for each file.
+# Runs the `sh,test` code blocks in README.md, docs/ and sdk/. Each file gets a new development node.
 #
-#   docs/test-commands.sh [PERVADE [FILE...]]
+#     docs/test-commands.sh [PERVADE [FILE...]]
 #
-# PERVADE is the binary (default: target/debug/pervade), FILE one of the documents (default: all). Says how long each block took.
+# PERVADE is the binary (default: target/debug/pervade). FILE selects a document (default: all).
 #
-# The documents say localhost:8545, and localhost:1883 for a broker (mosquitto); free ports take their places here. Beside a file's
-# blocks are the repository's folder `contracts` and what the clients' tests installed (tests/clients/run.sh): npm packages, Foundry
-# among them, and Python with web3.
+# The ports 8545 (node) and 1883 (mosquitto) in the documents are replaced with free ports. The blocks can use the
+# repository's `contracts` directory and the tools that tests/clients/run.sh installs: npm packages, Foundry and
+# web3.py.
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -43,7 +43,7 @@ start_node() {
 
 documents=("${@:2}")
 [ "${#documents[@]}" -gt 0 ] ||
-    mapfile -t documents < <(echo "$root/README.md" && find "$root/docs" "$root/clients" -name node_modules -prune -o -name '*.md' -print | sort)
+    mapfile -t documents < <(echo "$root/README.md" && find "$root/docs" "$root/sdk" -name node_modules -prune -o -name '*.md' -print | sort)
 failed=0 blocks=0
 for file in "${documents[@]}"; do
     file=$(realpath "$file")
@@ -51,21 +51,21 @@ for file in "${documents[@]}"; do
     port=$(free_port) broker_port=$(free_port)
     start_node "$port" "$broker_port"
     export PERVADE_RPC=http://127.0.0.1:$port
-    folder=$(mktemp -d -p "$work")
-    ln -s "$root/contracts" "$folder/contracts"
-    ln -s "$root/tests/clients/node_modules" "$folder/node_modules"
-    script="$folder/block.sh"
+    directory=$(mktemp -d -p "$work")
+    ln -s "$root/contracts" "$directory/contracts"
+    ln -s "$root/tests/clients/node_modules" "$directory/node_modules"
+    script="$directory/block.sh"
     count=$(grep -c '^```sh,test' "$file")
     for index in $(seq "$count"); do
         blocks=$((blocks + 1))
         awk -v want="$index" '/^```sh,test/ { seen++; inside = (seen == want); next } /^```/ { inside = 0 } inside' "$file" |
             sed "s/localhost:8545/127.0.0.1:$port/g; s/localhost:1883/127.0.0.1:$broker_port/g; s/-p 1883/-p $broker_port/g" >"$script"
-        begun=$SECONDS
-        if (cd "$folder" && bash -euo pipefail "$script" >"$folder/output" 2>&1); then
-            echo "ok      ${file#"$root"/} block $index, $((SECONDS - begun)) s"
+        started=$SECONDS
+        if (cd "$directory" && bash -euo pipefail "$script" >"$directory/output" 2>&1); then
+            echo "ok      ${file#"$root"/} block $index, $((SECONDS - started)) s"
         else
             failed=$((failed + 1))
-            echo "FAILED  ${file#"$root"/} block $index" && cat "$script" "$folder/output"
+            echo "FAILED  ${file#"$root"/} block $index" && cat "$script" "$directory/output"
         fi
     done
     stop_node

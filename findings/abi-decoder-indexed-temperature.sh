@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # abi-decoder 2.4.0, npm.
-# Guess:     an event with a temperature of -5 has "-5", whether the contract lets one search for it (indexed) or not
-# Behaviour: the indexed one stays as its 32 bytes, 0xff...fb; a uint8 beside it is read as a number
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     An event with a temperature of -5 decodes to "-5", whether or not the parameter is indexed.
+# Behavior:  The indexed value stays as its raw 32 bytes, 0xff...fb. An indexed uint8 next to it is decoded as a number.
 # Output:    int16 indexed 0xff..fb, uint8 indexed 5, int16 -5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # adsb 0.0.1, PyPI.
-# Guess:     a receiver's line (SBS-1, port 30003) about a plane that has landed, 1 at its end, still says so when it is read and written again, as its emergency flag does
-# Behaviour: of the four flags this one is read as a number, and only what is True is written as 1: the plane is in the air again
+# Standard:  ADS-B, ARINC 429 and ASTERIX
+# Guess:     An SBS-1 line (port 30003) for a landed aircraft ends in 1. This flag survives parsing and serializing, as the emergency flag does.
+# Behavior:  Of the four flags, this one is parsed as a number, but only True is written as 1. The aircraft is reported as airborne.
 # Output:    read True 1, written 1 0
 set -euo pipefail
 folder=$(mktemp -d)

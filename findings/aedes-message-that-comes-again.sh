@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # aedes 1.2.0 and mqtt 5.17.0, npm.
-# Guess:     a message that was not acknowledged comes again on the next connection, marked as a duplicate (MQTT 3.1.1, 3.3.1.1)
-# Behaviour: it comes again without the mark, and looks like a second opening of the door
+# Standard:  MQTT and MQTT-SN
+# Guess:     An unacknowledged message is redelivered on the next connection with the duplicate flag set (MQTT 3.1.1, 3.3.1.1).
+# Behavior:  The message is redelivered without the flag, so the door appears to have opened twice.
 # Output:    first: open, dup false; again: open, dup false
 set -euo pipefail
 folder=$(mktemp -d)
@@ -20,7 +21,7 @@ const url = `mqtt://127.0.0.1:${server.address().port}`;
 const session = { clientId: "reader", clean: false, reconnectPeriod: 0 };
 const door = await mqtt.connectAsync(url), reader = await mqtt.connectAsync(url, session);
 await reader.subscribeAsync("door", { qos: 1 });
-reader.handleMessage = () => {}; // never acknowledges
+reader.handleMessage = () => {}; // Never acknowledge a message.
 door.publish("door", "open", { qos: 1 });
 const [, , first] = await once(reader, "message");
 reader.end(true);

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # aedes 1.2.0 and mqtt 5.17.0, npm.
-# Guess:     only a new subscription gets messages marked as retained (MQTT 3.1.1, 3.3.1.3), so that a reader can tell an old state from news
-# Behaviour: news that was queued while the reader was away keeps the publisher's mark; news for a reader that is there does not
+# Standard:  MQTT and MQTT-SN
+# Guess:     The retain flag is set only on messages sent for a new subscription (MQTT 3.1.1, 3.3.1.3), so a subscriber can distinguish old state from updates.
+# Behavior:  A message that was queued while the subscriber was offline keeps the publisher's retain flag. A message for a connected subscriber does not.
 # Output:    there: open, retain false; away: closed, retain true
 set -euo pipefail
 folder=$(mktemp -d)

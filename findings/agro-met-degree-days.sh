@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # agro-met-equations-dynalogic 2.0.3, PyPI.
-# Guess:     maize grows above 10 °C, and a day between 20 and 30 °C gives it 15 degree days: the mean less 10; with the day's extremes the answer can only get more exact
-# Behaviour: without the extremes it is 15; with them the 10 degrees are added instead: 35, so that maize ripens on paper in half the time
+# Standard:  Weather and air quality
+# Guess:     Maize grows above 10 °C, so a day between 20 and 30 °C yields 15 degree days (the mean minus 10). Passing the daily extremes can only improve the accuracy.
+# Behavior:  The result is 15 without the extremes. With them, the 10 degrees are added instead, which gives 35 and halves the calculated ripening time.
 # Output:    15 35.0
 set -euo pipefail
 folder=$(mktemp -d)

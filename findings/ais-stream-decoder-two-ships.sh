@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ais-stream-decoder 2.1.2, npm.
-# Guess:     a ship's name and destination take two AIS sentences, which share a number, so that those of two ships may be mixed (IEC 61162-1, VDM): both ships are read
-# Behaviour: the number is not looked at: where the sentences of a second ship come in between, both ships are lost
+# Standard:  AIS and NMEA
+# Guess:     A ship's name and destination span two AIS sentences that share a sequence number (IEC 61162-1, VDM). Two ships are both decoded even if their sentences are interleaved.
+# Behavior:  The sequence number is ignored. If the sentences are interleaved, both ships are lost.
 # Output:    in turn ANNA BERTA, mixed none
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # amqtt 0.12.1 and paho-mqtt 2.2.0, PyPI.
-# Guess:     a reader with a user name that asks for a lasting session gets the messages of its absence (MQTT 3.1.1, 3.1.2.4), whoever else may connect
-# Behaviour: once the broker admits clients without a name, it forgets the sessions of those with one, too
+# Standard:  MQTT and MQTT-SN
+# Guess:     A client with a user name and a persistent session receives the messages published while it was offline (MQTT 3.1.1, 3.1.2.4), regardless of who else may connect.
+# Behavior:  If the broker allows anonymous clients, it also discards the sessions of clients that have a user name.
 # Output:    allow_anonymous False: session True, ['open']; allow_anonymous True: session False, []
 set -euo pipefail
 folder=$(mktemp -d)

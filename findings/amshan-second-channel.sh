@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # amshan 2.1.1, PyPI.
-# Guess:     a meter's code for energy on channel 1, 1-1:1.8.1 (OBIS, IEC 62056-6-1), is the same when it is read and written again, as 1.8.1 is
-# Behaviour: the first part is written twice, 1-1-1:1.8.1, which the library itself does not read
+# Standard:  DLMS, IEC 62056 and SML
+# Guess:     The OBIS code for energy on channel 1, 1-1:1.8.1 (IEC 62056-6-1), survives parsing and formatting, as 1.8.1 does.
+# Behavior:  The first group is written twice. The library cannot parse the result, 1-1-1:1.8.1.
 # Output:    1.8.1 1.8.1, 1-1:1.8.1 1-1-1:1.8.1 ValueError
 set -euo pipefail
 folder=$(mktemp -d)

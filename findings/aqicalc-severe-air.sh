@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # aqicalc 0.0.8.1, PyPI.
-# Guess:     India's air quality index is 400 with 34 mg/m³ of carbon monoxide and more than 400, severe, with 35 (CPCB's table: severe from 34)
-# Behaviour: for severe air the concentration comes back as the index: 35, good
+# Standard:  Weather and air quality
+# Guess:     India's air quality index is 400 for 34 mg/m³ of carbon monoxide, and above 400 (severe) for 35. In the CPCB table, severe starts at 34.
+# Behavior:  In the severe range, the concentration is returned as the index. The result is 35, which means good.
 # Output:    34 mg/m³ 400, 35 mg/m³ 35
 set -euo pipefail
 folder=$(mktemp -d)

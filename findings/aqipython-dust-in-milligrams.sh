@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # AQIPython 1.0.1, PyPI.
-# Guess:     90 µg/m³ of fine dust and 0.09 mg/m³ are the same air, with India's air quality index 200
-# Behaviour: mg/m³ are taken for ppm, and those of dust for µg/m³: the same air has the index 0.15
+# Standard:  Weather and air quality
+# Guess:     Fine dust at 90 µg/m³ and at 0.09 mg/m³ is the same concentration, with an Indian air quality index of 200.
+# Behavior:  Values in mg/m³ are treated as ppm, or as µg/m³ for dust. The same concentration gets the index 0.15.
 # Output:    90 ug/m3 200.0, 0.09 mg/m3 0.15
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # arinc429 0.1.7, PyPI.
-# Guess:     an aircraft's thermometer that is being tested says so in bits 30 and 31, 2 for "functional test" (ARINC 429 part 1, 2.1.5.2), whatever the temperature
-# Behaviour: below zero the sign runs over into bit 30: the value of the test is sent as 3, "normal operation"
+# Standard:  ADS-B, ARINC 429 and ASTERIX
+# Guess:     An aircraft thermometer under test sets bits 30 and 31 to 2, "functional test" (ARINC 429 part 1, 2.1.5.2), at any temperature.
+# Behavior:  Below zero, the sign overflows into bit 30. The test value is sent with status 3, "normal operation".
 # Output:    40 degrees: status 2, -40 degrees: status 3
 set -euo pipefail
 folder=$(mktemp -d)

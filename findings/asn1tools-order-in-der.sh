@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # asn1tools 0.169.0 and pyasn1 0.6.1, PyPI.
-# Guess:     DER has one encoding for a set of numbers, with the smallest first (X.690, 11.6), whatever order they are given in
-# Behaviour: asn1tools writes them in the order given, so that the same set has several encodings, and several hashes; pyasn1 sorts them
+# Standard:  ASN.1
+# Guess:     DER has exactly one encoding for a set of numbers, with the smallest first (X.690, 11.6), regardless of the input order.
+# Behavior:  asn1tools keeps the input order, so one set has several encodings and several hashes. pyasn1 sorts the numbers.
 # Output:    asn1tools 3109020103020101020102, pyasn1 3109020101020102020103
 set -euo pipefail
 folder=$(mktemp -d)

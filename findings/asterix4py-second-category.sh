@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # asterix4py 1.0.6, PyPI.
-# Guess:     a radar centre's datagram may hold blocks of several ASTERIX categories, each with its own number in front: system status (65), then sensor status (63), both of 12:30 (45000 s)
-# Behaviour: all blocks are read by the first one's category: the sensor's fields get other names, and its time is on a day of 32 hours
+# Standard:  ADS-B, ARINC 429 and ASTERIX
+# Guess:     A radar center's datagram may contain blocks of several ASTERIX categories, each prefixed with its category number. Here, system status (65) is followed by sensor status (63), both at 12:30 (45000 s).
+# Behavior:  All blocks are decoded with the first block's category. The sensor's fields get the wrong names, and its time of day exceeds 32 hours.
 # Output:    alone 65 45000.0, 63 45000.0; together 65 45000.0, 65 116736.1953125
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # asyncua 2.1.0, PyPI.
-# Guess:     a UADP message names the type of its publisher id as OPC UA Part 14 does: 1 UInt16, 2 UInt32, 3 UInt64, 4 String
-# Behaviour: a UInt64 is sent as type 6, which is reserved
+# Standard:  OPC UA
+# Guess:     A UADP message encodes the type of its publisher ID as in OPC UA Part 14: 1 for UInt16, 2 for UInt32, 3 for UInt64 and 4 for String.
+# Behavior:  A UInt64 is sent as type 6, which is reserved.
 # Output:    1 2 6 4
 set -euo pipefail
 folder=$(mktemp -d)

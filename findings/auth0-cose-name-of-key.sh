@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @auth0/cose 1.0.2, npm.
-# Guess:     a sensor's key that is called s1 in JSON (JWK, kid) has these two characters as bytes in its COSE key, 02 42 7331: a kid is a byte string there (RFC 9052, 7.1)
-# Behaviour: the name is written as text, 02 62 7331, and a peer's bytes are read as base64, czE: the two have different names for one key
+# Standard:  COSE
+# Guess:     The JWK key ID (kid) s1 becomes the bytes 02 42 7331 in a COSE key, because a COSE kid is a byte string (RFC 9052, 7.1).
+# Behavior:  The ID is written as a text string, 02 62 7331, and a peer's byte string is read as base64, czE. The two sides have different IDs for one key.
 # Output:    written 02627331, read czE
 set -euo pipefail
 folder=$(mktemp -d)

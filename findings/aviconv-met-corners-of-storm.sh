@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # aviconv-met 0.4.0, PyPI.
-# Guess:     a storm warning for aircraft (SIGMET) gives the storm's area by its corners, N3000 E15000 (ICAO Annex 3, table A6-1A), and the library has them as an area
-# Behaviour: only corners with the letters behind, 3000N 15000E, are seen; in every warning that follows the standard the storm is nowhere
+# Standard:  Weather and air quality
+# Guess:     An aviation storm warning (SIGMET) defines its area by corners such as N3000 E15000 (ICAO Annex 3, table A6-1A), and the library returns that area.
+# Behavior:  Only corners with trailing letters, such as 3000N 15000E, are recognized. Warnings that follow the standard have no area.
 # Output:    3000N 15000E: 4, N3000 E15000: None
 set -euo pipefail
 folder=$(mktemp -d)

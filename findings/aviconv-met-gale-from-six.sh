@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # aviconv-met 0.4.0, PyPI.
-# Guess:     an airport's forecast (TAF) with 10 knots first and 45 from 18:00 on has the gale among its changes, whether it comes at once (FM041800) or bit by bit (BECMG 0418/0420)
-# Behaviour: a change at once is passed over, and the forecast is one of 10 knots for the whole day
+# Standard:  Weather and air quality
+# Guess:     An airport forecast (TAF) of 10 knots, rising to 45 from 18:00, lists the gale as a change, whether it is sudden (FM041800) or gradual (BECMG 0418/0420).
+# Behavior:  A sudden change is skipped, so the forecast is 10 knots for the whole day.
 # Output:    BECMG 0418/0420: 10 45, FM041800: 10
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # bark-js 1.2.1, npm.
-# Guess:     a GS1 label's price with its currency, (3912)9781099, is 10.99 euros: the first three digits, 978, are the currency's number
-# Behaviour: they are read as part of the price; without a currency, (3922)1099, the price is right
+# Standard:  GS1 and EPCIS
+# Guess:     The GS1 price with currency (3912)9781099 is 10.99 euros, because the first three digits, 978, are the currency code.
+# Behavior:  The currency code is parsed as part of the price. A price without a currency, (3922)1099, is parsed correctly.
 # Output:    3922 10.99, 3912 97810.99
 set -euo pipefail
 folder=$(mktemp -d)

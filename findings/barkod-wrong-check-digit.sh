@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # barkod 0.1.2, PyPI.
-# Guess:     a GTIN whose check digit is wrong is no GTIN: store_form refuses 4006381333930 (right is ...931)
-# Behaviour: it is kept like a right one, so that one product has as many stored forms as there are typing errors; key(), which leaves the digit out, is the same for both
+# Standard:  GS1 and EPCIS
+# Guess:     A GTIN with a wrong check digit is invalid, so store_form rejects 4006381333930 (the valid number ends in 931).
+# Behavior:  The number is accepted, so each typing error gives a product another stored form. key(), which omits the check digit, is the same for both numbers.
 # Output:    04006381333930 True
 set -euo pipefail
 folder=$(mktemp -d)

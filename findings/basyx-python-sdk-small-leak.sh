@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # basyx-python-sdk 2.2.0 and aas-core3-0 1.1.4, PyPI.
-# Guess:     a valve's leak of 0.0000001 is a decimal in its Asset Administration Shell, as one of 0.000001 is
-# Behaviour: basyx-python-sdk writes it as Python does, 1E-7, and a decimal has no exponent in XML Schema (3.3.3): aas-core3-0 refuses it
+# Standard:  Asset Administration Shell
+# Guess:     A valve's leak of 0.0000001 is written as a valid decimal in its Asset Administration Shell, as 0.000001 is.
+# Behavior:  basyx-python-sdk uses Python's notation, 1E-7. An XML Schema decimal (3.3.3) has no exponent, so aas-core3-0 rejects it.
 # Output:    0.000001 valid, 1E-7 refused
 set -euo pipefail
 folder=$(mktemp -d)

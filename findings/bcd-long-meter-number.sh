@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # bcd 1.0.0, npm.
-# Guess:     a meter number of ten digits, 5000000000, fits five bytes of packed decimal digits: 5000000000
-# Behaviour: the number is cut to 32 bits first, without an error, and is that of another meter
+# Standard:  Number encodings (BCD, LEB128, check digits)
+# Guess:     The ten-digit meter number 5000000000 fits into five bytes of packed BCD, as 5000000000.
+# Behavior:  The number is silently truncated to 32 bits first, which yields another meter's number.
 # Output:    4000000000 -> 4000000000, 5000000000 -> 0705032704
 set -euo pipefail
 folder=$(mktemp -d)

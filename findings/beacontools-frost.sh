@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # beacontools 2.1.0, PyPI.
-# Guess:     an Eddystone beacon's temperature has a sign (8.8 fixed point): 1580 is 21.5 °C, ff80 is half a degree below zero
-# Behaviour: it is read without one, and the first frost is 255.5 °C
+# Standard:  Bluetooth Low Energy
+# Guess:     An Eddystone beacon's temperature is a signed 8.8 fixed-point number, so 1580 is 21.5 °C and ff80 is -0.5 °C.
+# Behavior:  The value is read as unsigned, so -0.5 °C becomes 255.5 °C.
 # Output:    21.5 255.5
 set -euo pipefail
 folder=$(mktemp -d)

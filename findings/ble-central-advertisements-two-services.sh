@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ble-central-advertisements 1.1.0, npm.
-# Guess:     a sensor that advertises its temperature (service 181a) and its battery (service 180f) has both in the result: such service data may appear more than once (Bluetooth Core Specification Supplement, part A, 1)
-# Behaviour: there is one place for service data, and the last one takes it: the temperature is lost
+# Standard:  Bluetooth Low Energy
+# Guess:     A sensor that advertises its temperature (service 181a) and its battery (service 180f) has both in the result, because service data may repeat (Bluetooth Core Specification Supplement, part A, 1).
+# Behavior:  Only the last service data is kept, so the temperature is lost.
 # Output:    0f1864
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # borc 3.0.0, npm.
-# Guess:     a time with milliseconds comes back as it was, since borc reads the fractions of a second that others write
-# Behaviour: borc itself writes whole seconds, rounded: two readings 400 ms apart get the same time, and it is later than both
+# Standard:  CBOR and CDDL
+# Guess:     A time with milliseconds survives a round trip, because borc reads the fractional seconds that other encoders write.
+# Behavior:  borc rounds to whole seconds when it writes. Two readings 400 ms apart get the same time, which is later than both.
 # Output:    .500 -> :21.000, .900 -> :21.000, from others .500
 set -euo pipefail
 folder=$(mktemp -d)

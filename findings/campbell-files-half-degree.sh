@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # campbell-files 0.1.0, PyPI.
-# Guess:     with guesstype=True the temperatures in a weather station's file (Campbell Scientific's TOA5) are numbers: 22.0, 21.5, -5.0
-# Behaviour: only those without a point and a sign are; the others stay text, in the same column
+# Standard:  Data logger files
+# Guess:     With guesstype=True, the temperatures in a weather station file (Campbell Scientific TOA5) are parsed as the numbers 22.0, 21.5 and -5.0.
+# Behavior:  Only values without a decimal point or sign become numbers. The other values in the same column remain strings.
 # Output:    [22.0, '21.5', '-5']
 set -euo pipefail
 folder=$(mktemp -d)

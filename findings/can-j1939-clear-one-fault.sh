@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # can-j1939 2.0.12, PyPI.
-# Guess:     a workshop that clears one fault of a truck, a maker's own number 520200, sends that number: 08 f0, and its upper three bits, e0, in the last byte (SAE J1939-73, DM22)
-# Behaviour: the upper three bits are lost, and the truck is asked to clear fault 61448; in messages with faults they are there
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A request to clear a truck's manufacturer-specific fault 520200 contains 08 f0, and the upper three bits, e0, in the last byte (SAE J1939-73, DM22).
+# Behavior:  The upper three bits are lost, so the request clears fault 61448. Messages that report faults include these bits.
 # Output:    reported 08f0e4, cleared 08f004
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # can-j1939 2.0.12, PyPI.
-# Guess:     a truck without faults says so with zeros where the first fault would be (SAE J1939-73, DM1), and its list of faults is empty
-# Behaviour: the zeros are read as a fault of their own, number 0: a healthy truck has as many as one whose oil pressure (100) is low
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A truck without faults sends zeros in place of the first fault (SAE J1939-73, DM1), and its fault list is empty.
+# Behavior:  The zeros are parsed as fault number 0. A healthy truck has as many faults as one with low oil pressure (100).
 # Output:    healthy [0], low oil [100]
 set -euo pipefail
 folder=$(mktemp -d)

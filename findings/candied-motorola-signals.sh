@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # candied 2.2.0, npm.
-# Guess:     the first two bytes of a CAN frame, 12 34, are 4660 as a signal of Motorola's byte order (7|16@0+ in a DBC file) and 13330 as one of Intel's (0|16@1+)
-# Behaviour: the bits of Motorola's order are counted otherwise than DBC files count them: no number comes out, or further back in the frame (22136) a wrong one
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     The first two bytes of a CAN frame, 12 34, decode to 4660 in Motorola byte order (7|16@0+ in a DBC file) and to 13330 in Intel byte order (0|16@1+).
+# Behavior:  Motorola bits are numbered differently than in DBC files. The result is NaN, or a wrong number for a later signal (22136).
 # Output:    0|16@1+ 13330, 7|16@0+ NaN, 23|16@0+ 9320
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # canopen 2.4.1, PyPI.
-# Guess:     a device's EDS file may describe an array in short and name only the entries that have names of their own (CiA 306, compact storage)
-# Behaviour: the names are read as if they began at 1 and had no gaps: where only the second of three entries has one, the whole file is refused
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A device's EDS file may describe an array in compact form and name only some of its entries (CiA 306, compact storage).
+# Behavior:  The names are assumed to start at 1 and have no gaps. If only the second of three entries has a name, the whole file is rejected.
 # Output:    1 Cellar Cellar_2, 2 NoOptionError
 set -euo pipefail
 folder=$(mktemp -d)

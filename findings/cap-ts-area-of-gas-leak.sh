@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @dec112/cap-ts 0.3.2 with tslib 2.8.1, npm.
-# Guess:     the alert of a gas sensor names the area to leave with a polygon, and that is written inside <area> (Common Alerting Protocol 1.2, 3.2.4), as the area's name is
-# Behaviour: the polygon is written behind </area>, straight into <info>; the library itself then reads an alert for an area that has a name and no place
+# Standard:  Common Alerting Protocol
+# Guess:     The polygon of the evacuation area in a gas sensor's alert is written inside <area> (Common Alerting Protocol 1.2, 3.2.4), like the area's name.
+# Behavior:  The polygon is written after </area>, directly in <info>. The library reads this back as an area with a name but no polygon.
 # Output:    <area><areaDesc>Gas works</areaDesc></area><polygon>; read: Gas works, no polygon
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # cayenne-lpp 1.0.2, npm.
-# Guess:     a tracker at El Alto's airport, 4061.5 m, can say so: Cayenne LPP has three bytes for the altitude's centimetres, up to 83886 m
-# Behaviour: altitudes are refused above 3276.7 m, what two bytes would hold in tenths; the library reads them from others
+# Standard:  LoRaWAN and Cayenne LPP
+# Guess:     A tracker at El Alto airport can report its altitude of 4061.5 m, because Cayenne LPP encodes centimeters in three bytes, up to 83886 m.
+# Behavior:  The encoder rejects altitudes above 3276.7 m, the limit of two bytes in tenths. The decoder accepts them.
 # Output:    written RangeError, read 4061.5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # cbor-sync 1.0.4, npm.
-# Guess:     CBOR's tag 1 counts seconds since 1970 (RFC 8949, 3.4.2): c11a514b67b0, from the RFC's examples, is 21 March 2013
-# Behaviour: the seconds are taken for milliseconds, so that every reading of a device is from January 1970; times as text (tag 0) are right
+# Standard:  CBOR and CDDL
+# Guess:     CBOR tag 1 counts seconds since 1970 (RFC 8949, 3.4.2), so the RFC's example c11a514b67b0 is 21 March 2013.
+# Behavior:  The seconds are treated as milliseconds, so every reading is dated January 1970. Times in text form (tag 0) are correct.
 # Output:    tag 0 2013-03-21, tag 1 1970-01-16
 set -euo pipefail
 folder=$(mktemp -d)

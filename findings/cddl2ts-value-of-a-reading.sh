@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # cddl2ts 0.13.0 with cddl 0.23.0, npm.
-# Guess:     a CDDL array of a text and a number, [sensor: tstr, value: float] (RFC 8610, 3.4), becomes a TypeScript type that holds both, as a map with these entries does
-# Behaviour: only the first entry counts: the type is string[], and TypeScript rejects the number
+# Standard:  CBOR and CDDL
+# Guess:     The CDDL array [sensor: tstr, value: float] (RFC 8610, 3.4) becomes a TypeScript type with a string and a number, as a map with these entries does.
+# Behavior:  Only the first entry is used. The type is string[], so TypeScript rejects the number.
 # Output:    map { sensor: string; value: number; }, array string[];
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # coap 1.5.0 and coap-packet 1.1.1, npm.
-# Guess:     each block of a long write is a request of its own, and may have a token of its own (RFC 7959, 3.2)
-# Behaviour: the server joins blocks by their token: with a new one the second block is answered with 5.00
+# Standard:  CoAP
+# Guess:     Each block of a block-wise write is a separate request and may have its own token (RFC 7959, 3.2).
+# Behavior:  The server matches blocks by token. It responds with 5.00 if the second block has a new token.
 # Output:    same token: 2.31 2.05, new token: 2.31 5.00
 set -euo pipefail
 folder=$(mktemp -d)
@@ -22,7 +23,7 @@ async function put(token, block, payload) {
   client.send(generate({ code: "PUT", confirmable: true, messageId: ++messageId, token: Buffer.from([token]), options, payload }), socket.address().port);
   return parse((await once(client, "message"))[0]).code;
 }
-// Blocks of 1,024 bytes: number 0 with more to come, and number 1.
+// Send two blocks with a size of 1,024 bytes: block 0 with the "more" flag, and then block 1.
 const write = async (first, second) => `${await put(first, 0x0e, Buffer.alloc(1024, "a"))} ${await put(second, 0x16, Buffer.from("end"))}`;
 console.log(`same token: ${await write(1, 1)}, new token: ${await write(2, 3)}`);
 process.exit();

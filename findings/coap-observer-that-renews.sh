@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # coap 1.5.0 and coap-packet 1.1.1, npm.
-# Guess:     an observer that registers again with the same token replaces its entry (RFC 7641, 4.1), and hears each event once
-# Behaviour: each renewal is one more observer, with a count of its own: after two renewals one ring of a bell is told three times
+# Standard:  CoAP
+# Guess:     An observer that registers again with the same token replaces its entry (RFC 7641, 4.1) and receives each event once.
+# Behavior:  Each renewal adds an observer with its own counter. After two renewals, one ring of a bell is delivered three times.
 # Output:    ring (Observe 2), ring (Observe 2), ring (Observe 2)
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # CoAPthon3 1.0.2 and aiocoap 0.4.17, PyPI.
-# Guess:     a long answer is one state of a thing, or its blocks have ETags by which a client sees that it changed (RFC 7959, 2.4)
-# Behaviour: the server asks the resource anew for each block and sends no ETag: of a counter that goes from 999 to 1000 between two blocks, the client reads 0000
+# Standard:  CoAP
+# Guess:     A block-wise response represents a single state, or its blocks have ETags that let the client detect a change (RFC 7959, 2.4).
+# Behavior:  The server queries the resource again for each block and sends no ETag. If a counter goes from 999 to 1000 between two blocks, the client reads 0000.
 # Output:    states ['0999', '1000'], read 0000, ETag None
 set -euo pipefail
 folder=$(mktemp -d)
@@ -18,7 +19,7 @@ states = []
 class Meter(Resource):
     def render_GET(self, request):
         states.append(f"{999 + len(states):04}")
-        self.payload = " " * 1023 + states[-1]  # the first block ends within the number
+        self.payload = " " * 1023 + states[-1]  # The first block ends within the number.
         return self
 listener = socket.socket(type=socket.SOCK_DGRAM)
 listener.bind(("127.0.0.1", 0))

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # comtrade 0.2.0, PyPI.
-# Guess:     a fault recorder's missing sample is read as no number, in files of 1999 (99999) as in those of 2013 (an empty field, C37.111-2013, 8.4)
-# Behaviour: the empty field is refused, and with it the whole recording
+# Standard:  Data logger files
+# Guess:     A fault recorder's missing sample is read as NaN, both in the 1999 format (99999) and in the 2013 format (an empty field, C37.111-2013, 8.4).
+# Behavior:  The empty field causes the whole recording to be rejected.
 # Output:    1999 [10.0, nan, -10.0], 2013 ValueError
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # content-hash 2.5.2, npm.
-# Guess:     an ENS content hash (EIP-1577) of a raw block, as IPFS makes them of small files, is read as a CID of a raw block: bafkrei...
-# Behaviour: the codec is dropped: the CID is that of a directory or large file (dag-pb), and two content hashes give the same
+# Standard:  IPFS and Merkle trees
+# Guess:     An ENS content hash (EIP-1577) of a raw block, which IPFS creates for small files, decodes to a raw CID (bafkrei...).
+# Behavior:  The codec is dropped, and the CID is that of a directory or large file (dag-pb). Two different content hashes yield the same CID.
 # Output:    dag-pb QmRAQB6YaCyidP37UdDnjFY5vQuiBrcqdyoW1CuDgwxkD4, raw QmRAQB6YaCyidP37UdDnjFY5vQuiBrcqdyoW1CuDgwxkD4
 set -euo pipefail
 folder=$(mktemp -d)

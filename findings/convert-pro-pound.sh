@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # convert-pro 1.3.2, npm.
-# Guess:     a parcel of 10 pounds weighs 4.53592 kg, as one of 160 ounces does
-# Behaviour: a pound is 553.592 g, one digit off: each parcel weighed in pounds is a fifth too heavy
+# Standard:  Units (UCUM and others)
+# Guess:     A parcel of 10 pounds weighs 4.53592 kg, the same as one of 160 ounces.
+# Behavior:  A pound is defined as 553.592 g, which has one wrong digit. Weights in pounds come out a fifth too high.
 # Output:    160 ounce 4.53592 kg, 10 pound 5.53592 kg
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # cose-kit 1.7.1 and cbor-x 1.6.0, npm.
-# Guess:     a COSE message with two signatures (COSE_Sign) has the protected headers of each signature as a byte string, as it has its own (RFC 9052, 3 and 4.1)
-# Behaviour: coseMultiSign writes those of the signatures as a plain CBOR map, which RFC 9052 does not allow
+# Standard:  COSE
+# Guess:     A COSE message with two signatures (COSE_Sign) encodes each signature's protected headers as a byte string, like its own (RFC 9052, 3 and 4.1).
+# Behavior:  coseMultiSign writes the signatures' headers as a plain CBOR map, which RFC 9052 does not allow.
 # Output:    message bytes, signatures map map
 set -euo pipefail
 folder=$(mktemp -d)

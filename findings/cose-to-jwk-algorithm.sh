@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # cose-to-jwk 1.1.0 and jose 6.2.19, npm.
-# Guess:     a COSE key for ECDSA with SHA-256 (algorithm -7) becomes a JWK with the algorithm ES256 (RFC 7518, 3.1), which jose imports
-# Behaviour: the algorithm is called ECDSA_w_SHA256, which is not a registered name, and jose refuses the key; with ES256 in its place jose takes it
+# Standard:  COSE
+# Guess:     A COSE key for ECDSA with SHA-256 (algorithm -7) becomes a JWK with the algorithm ES256 (RFC 7518, 3.1), which jose can import.
+# Behavior:  The algorithm gets the unregistered name ECDSA_w_SHA256, so jose rejects the key. jose accepts it with ES256.
 # Output:    ECDSA_w_SHA256 JOSENotSupported, ES256 taken
 set -euo pipefail
 folder=$(mktemp -d)

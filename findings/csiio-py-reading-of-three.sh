@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # csiio-py 0.4.0, PyPI.
-# Guess:     a weather station's records (Campbell Scientific's CSIXML) give the same table whatever number the first one has: 3 mm of rain, then 0, at 21.5 and 21.8 °C
-# Behaviour: a first value that equals the record's number is taken for that number: record 3 has 21.5 mm of rain, and no record has a temperature
+# Standard:  Data logger files
+# Guess:     A weather station's records (Campbell Scientific CSIXML) yield the same table for any first record number: 3 mm of rain and then 0, at 21.5 and 21.8 °C.
+# Behavior:  A first value that equals the record number is mistaken for that number. Record 3 has 21.5 mm of rain, and no record has a temperature.
 # Output:    from 1: Rain 3 0, Air 21.5 21.8; from 3: Rain 21.5 0
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # degrees-to-direction 1.1.1, npm.
-# Guess:     a wind of 5 m/s towards the east (u = 5, v = 0) is a west wind; atan2(-u, -v) gives its direction as -90 degrees, which is the same as 270
-# Behaviour: angles above 360 are wrapped, negative ones are not: each of them is N
+# Standard:  Weather and air quality
+# Guess:     A wind of 5 m/s toward the east (u = 5, v = 0) is a west wind. atan2(-u, -v) gives its direction as -90 degrees, which equals 270.
+# Behavior:  Angles above 360 are wrapped, but negative angles are not. They all yield N.
 # Output:    270 W, 630 W, -90 N
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @dfinity/cbor 0.2.3, npm.
-# Guess:     a temperature of 21.5 is written as a float (f94d60), or refused by a library that has no floats
-# Behaviour: it is written as the integer 21 without an error, and -0.5 as -1; a peer's float is refused
+# Standard:  CBOR and CDDL
+# Guess:     A temperature of 21.5 is encoded as a float (f94d60), or rejected if the library does not support floats.
+# Behavior:  It is silently encoded as the integer 21, and -0.5 as -1. A peer's float is rejected.
 # Output:    21.5 -> 21, -0.5 -> -1, f94d60 -> DecodingError
 set -euo pipefail
 folder=$(mktemp -d)

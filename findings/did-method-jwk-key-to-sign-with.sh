@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @digitalbazaar/did-method-jwk 2.0.0, npm.
-# Guess:     a sensor's did:jwk has one key, and the library finds it when asked for the one that signs its readings (assertionMethod)
-# Behaviour: the document names the key, but the search refuses whatever it finds, and says that there is no such key, for every key and purpose
+# Standard:  DID and Verifiable Credentials
+# Guess:     A sensor's did:jwk has one key, and the library returns it when asked for the key that signs readings (assertionMethod).
+# Behavior:  The document lists the key, but the lookup rejects every match. It reports that no such key exists, for any key and purpose.
 # Output:    in the document #0, found Error
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # did-peer-4 0.1.4, PyPI.
-# Guess:     a key with the name #door and the purpose authentication is listed under that name in the DID document's authentication (DID Core, 5.3)
-# Behaviour: authentication refers to #key-0, which is not in the document; only a key without a name of its own is found
+# Standard:  DID and Verifiable Credentials
+# Guess:     A key with the ID #door and the purpose authentication is listed under that ID in the DID document's authentication (DID Core, 5.3).
+# Behavior:  The authentication entry refers to #key-0, which is not in the document. Only a key without a custom ID can be found.
 # Output:    key #key-0, for authentication #key-0; key #door, for authentication #key-0
 set -euo pipefail
 folder=$(mktemp -d)

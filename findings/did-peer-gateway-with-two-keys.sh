@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @aviarytech/did-peer 0.0.22, npm.
-# Guess:     a gateway with two keys has both in its did:peer, each after a point (Peer DID Method, method 2), and the library reads what it wrote
-# Behaviour: a comma comes between the keys as well, and the library itself refuses the result; with one key it is right
+# Standard:  DID and Verifiable Credentials
+# Guess:     A gateway's did:peer contains both of its keys, each after a period (Peer DID Method, method 2), and the library can parse its own output.
+# Behavior:  A comma is also inserted between the keys, and the library rejects the result. A DID with one key is correct.
 # Output:    one key read, two keys Error
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # digital-link.js 1.4.3, npm.
-# Guess:     a GS1 Digital Link that is compressed and decompressed again is the same link
-# Behaviour: digits go through floating point: a pallet's SSCC (AI 00) comes back with other last digits, a serial number (AI 21) without its zeros
+# Standard:  GS1 and EPCIS
+# Guess:     A GS1 Digital Link is unchanged after compression and decompression.
+# Behavior:  Digits pass through floating point. A pallet's SSCC (AI 00) comes back with different last digits, and a serial number (AI 21) loses its leading zeros.
 # Output:    00/395201200000000091 -> 00/395201200000000060, 21/007 -> 21/7
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # dlms-cosem 25.1.0, PyPI.
-# Guess:     a meter whose clock runs in UTC (deviation 0000) gives a time in UTC, as one of +02:00 (deviation ff88) gives a time with that offset
-# Behaviour: the deviation 0 is taken for none: the time has no zone, and is written back as "not specified" (8000)
+# Standard:  DLMS, IEC 62056 and SML
+# Guess:     A meter clock in UTC (deviation 0000) yields a time in UTC, just as a clock at +02:00 (deviation ff88) yields a time with that offset.
+# Behavior:  A deviation of 0 is treated as missing. The time has no zone and is written back as "not specified" (8000).
 # Output:    2026-07-04T12:30:00+02:00 2026-07-04T12:30:00 8000
 set -euo pipefail
 folder=$(mktemp -d)

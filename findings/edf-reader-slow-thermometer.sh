@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # edf-reader 0.1.3, PyPI.
-# Guess:     a patient's recording (EDF) may hold a pulse oximeter with a sample a second and a thermometer with one in ten seconds; each signal has its own number of samples there
-# Behaviour: the thermometer's rate, 0.1 a second, is rounded to 0, and what is asked about the signals ends with a ZeroDivisionError, also for the oximeter
+# Standard:  Data logger files
+# Guess:     A patient recording (EDF) may contain a pulse oximeter sampled every second and a thermometer sampled every ten seconds, because each signal has its own sample count.
+# Behavior:  The thermometer's rate of 0.1 per second is rounded to 0. Queries about the signals then raise a ZeroDivisionError, even for the oximeter.
 # Output:    10 samples 1, 1 sample ZeroDivisionError
 set -euo pipefail
 folder=$(mktemp -d)

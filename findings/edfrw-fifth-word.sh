@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # edfrw 1.0.0, PyPI.
-# Guess:     a hospital may add to a patient's code, sex, birthday and name what else it wants to say (EDF+, 2.1.3.3), and the recording is read
-# Behaviour: with a fifth word the patient is "not understood", and nothing of the recording can be read
+# Standard:  Data logger files
+# Guess:     A hospital may append more subfields to a patient's code, sex, birth date and name (EDF+, 2.1.3.3), and the recording remains readable.
+# Behavior:  With a fifth word, the patient field is "not understood" and the whole recording is unreadable.
 # Output:    MCH-0234567 F 02-May-1951 Haagse_Harry, EdfHeaderException
 set -euo pipefail
 folder=$(mktemp -d)

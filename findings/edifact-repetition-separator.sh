@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # edifact 1.2.12, npm.
-# Guess:     the parser reads every service string advice (UNA), also one of syntax version 4, which names a repetition separator: UNA:+.?*' (ISO 9735-1:2002)
-# Behaviour: in that place only the space of the older versions passes
+# Standard:  EDIFACT and X12
+# Guess:     The parser accepts every service string advice (UNA), including one of syntax version 4 with a repetition separator, UNA:+.?*' (ISO 9735-1:2002).
+# Behavior:  The parser accepts only a space in that position, as in older versions.
 # Output:    "UNA:+.? '" 12 1.5 KGM, "UNA:+.?*'" Error
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # eds-pie 1.2.0, PyPI.
-# Guess:     a valve whose data sheet (CIP's EDS) says revision 3 is above 2, and at least 2
-# Behaviour: numbers of a data sheet can be compared, but "at least" (>=) does what "at most" should: 3 is above 2 and not at least 2, while it is at least 4
+# Standard:  EtherNet/IP
+# Guess:     A valve's revision 3 in its data sheet (CIP EDS) compares as greater than 2 and as at least 2.
+# Behavior:  The operator >= behaves as "at most". Revision 3 is greater than 2 and at least 4, but not at least 2.
 # Output:    3 > 2 True, 3 >= 2 False, 3 >= 4 True
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # eip712-structs-ng 3.0.0, PyPI.
-# Guess:     a list of two readings is hashed as a struct with two readings in it is (EIP-712, encodeData), as a list of two numbers is
-# Behaviour: in a list the readings are not hashed one by one first: wallets and contracts get another hash, and refuse the signature
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     An array of two readings hashes like a struct of two readings (EIP-712, encodeData), as is the case for an array of two numbers.
+# Behavior:  The readings in an array are not hashed individually first. Wallets and contracts compute a different hash and reject the signature.
 # Output:    numbers same, readings other
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # enocean 0.60.1, PyPI.
-# Guess:     "value" is the reading in its unit, as it is for a temperature: a meter (A5-12-01) that sends 3000 and the divisor 1000 stands at 3 kWh
-# Behaviour: the divisor is a field of its own and left to the caller: 3000.0, whatever the divisor
+# Standard:  EnOcean
+# Guess:     "value" is the reading in its unit, as it is for a temperature. A meter (A5-12-01) that sends 3000 with the divisor 1000 reads 3 kWh.
+# Behavior:  The divisor is a separate field that the caller must apply. The value is 3000.0 for any divisor.
 # Output:    3000.0 x/1, 3000.0 x/1000
 set -euo pipefail
 folder=$(mktemp -d)

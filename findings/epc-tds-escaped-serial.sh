@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # epc-tds 1.4.1, npm.
-# Guess:     the serial number 32a/b, written 32a%2Fb in a tag URI, is on the tag as its five characters, as in GS1's own example: 3674257BF6B7A659B2C2BF1
-# Behaviour: the escape itself goes onto the tag, seven characters: a reader finds the serial number 32a%2Fb, and the library reads GS1's tag with a bare slash, which a tag URI may not have
+# Standard:  GS1 and EPCIS
+# Guess:     The serial number 32a/b, written as 32a%2Fb in a tag URI, is stored on the tag as five characters, as in GS1's example 3674257BF6B7A659B2C2BF1.
+# Behavior:  All seven characters of the escaped form are stored, so a reader finds the serial number 32a%2Fb. The library decodes GS1's tag with an unescaped slash, which a tag URI may not contain.
 # Output:    3674257BF6B7A659B2C295946C4 32a/b
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # epcdltranslator 1.0.0 and gtin 1.3.1649173518, PyPI.
-# Guess:     a shipment (GSIN) is 17 digits in a GS1 Digital Link as everywhere: 9521321123456789 and the check digit 6
-# Behaviour: the check digit is left to a library for products, which keeps 14 digits: the link is none that GS1 allows, while a product's is right
+# Standard:  GS1 and EPCIS
+# Guess:     A shipment number (GSIN) has 17 digits in a GS1 Digital Link, as it does elsewhere: 9521321123456789 and the check digit 6.
+# Behavior:  The check digit is computed by a library for product numbers, which keeps 14 digits. The shipment's link is invalid, while a product's link is correct.
 # Output:    01/09506000134352/10/L7 402/15213211237896
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # epcis-event-hash-generator 1.9.3, PyPI.
-# Guess:     an EPCIS event has one hash, whether it comes as XML or as JSON; so it is with a sensor's text and numbers
-# Behaviour: an event with a sensor's yes or no has two: JSON's true goes into the hash as Python writes it, True
+# Standard:  GS1 and EPCIS
+# Guess:     An EPCIS event has the same hash in XML and in JSON, as is the case for a sensor's strings and numbers.
+# Behavior:  An event with a Boolean sensor value has two hashes, because JSON's true is hashed in Python's spelling, True.
 # Output:    text same, number same, yes or no other
 set -euo pipefail
 folder=$(mktemp -d)

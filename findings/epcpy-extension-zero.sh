@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # epcpy 0.1.8, PyPI.
-# Guess:     an SGLN with the extension 0, which means that there is none, is the GLN alone: (414)9521321000018
-# Behaviour: the 0 is written as an extension, AI (254): the same place has two element strings
+# Standard:  GS1 and EPCIS
+# Guess:     An SGLN with the extension 0, which means no extension, is the plain GLN (414)9521321000018.
+# Behavior:  The 0 is written as an extension, AI (254), so one location has two element strings.
 # Output:    (414)9521321000018(254)0
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # epcpy 0.1.8, PyPI.
-# Guess:     the tag URI of an SSCC has its filter value after the name of the scheme, as the others have: urn:epc:tag:sscc-96:1.9506000.1123456789
-# Behaviour: filter and scheme have changed places, which no other library reads
+# Standard:  GS1 and EPCIS
+# Guess:     The tag URI of an SSCC has its filter value after the scheme name, like other tag URIs: urn:epc:tag:sscc-96:1.9506000.1123456789.
+# Behavior:  The filter and the scheme are swapped, and no other library can parse the result.
 # Output:    urn:epc:tag:1:sscc-96.9506000.1123456789
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # eth-url-parser 1.0.4, npm.
-# Guess:     numbers of a payment link may be written with an exponent (ERC-681), and come out as whole wei: value=1.5e15 and gasPrice=1.5e9 alike
-# Behaviour: the value is worked out, the price of gas is left as it stands, 1.5e9, which BigInt refuses
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     Numbers in a payment link may have an exponent (ERC-681), so both value=1.5e15 and gasPrice=1.5e9 are parsed as whole wei.
+# Behavior:  The value is expanded, but the gas price remains 1.5e9, which BigInt rejects.
 # Output:    value 1500000000000000, gasPrice 1.5e9
 set -euo pipefail
 folder=$(mktemp -d)

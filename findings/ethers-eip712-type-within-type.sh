@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ethers-eip712 0.2.0 and ethers 5.7.2, npm.
-# Guess:     a signed shipment has a box in it, and the box an alarm; the types after the first are sorted by name when it is hashed (EIP-712, encodeType): Alarm, then Box
-# Behaviour: ethers-eip712 sorts only types of one level, and writes Box, then Alarm: wallets and contracts get another hash, and refuse the signature; Reading comes after Box anyway, and is right
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     A signed shipment contains a box, which contains an alarm. For hashing, all types after the first are sorted by name (EIP-712, encodeType), so Alarm precedes Box.
+# Behavior:  ethers-eip712 sorts only within one nesting level and writes Box before Alarm. Wallets and contracts compute a different hash and reject the signature. Reading sorts after Box anyway, so its hash is correct.
 # Output:    Reading same, Alarm other
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ethjs-unit 0.1.6, npm.
-# Guess:     a sensor reading paid with 0.0000001 ether costs 100000000000 wei, as one with 0.000001 ether costs ten times that
-# Behaviour: JavaScript writes so small a number as 1e-7, whose e and - are taken for digits: 2377 whole ether
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     A sensor reading priced at 0.0000001 ether costs 100000000000 wei, and one priced at 0.000001 ether costs ten times as much.
+# Behavior:  JavaScript formats the smaller number as 1e-7, and the characters e and - are treated as digits. The result is 2377 ether.
 # Output:    0.000001 -> 1000000000000, 0.0000001 -> 2377000000000000000000
 set -euo pipefail
 folder=$(mktemp -d)

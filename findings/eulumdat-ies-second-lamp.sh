@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # eulumdat-ies 1.1.0, PyPI.
-# Guess:     a luminaire's 200 cd per 1000 lm are 1200 cd with 6000 lm of lamps, whether from one lamp or two: EULUMDAT gives the flux of all lamps together (item 26c)
-# Behaviour: the flux is multiplied by the number of lamps: in the IES file the luminaire with two lamps is twice as bright
+# Standard:  Lighting data (EULUMDAT, IES)
+# Guess:     A luminaire with 200 cd per 1000 lm has 1200 cd at 6000 lm with either one or two lamps, because EULUMDAT states the total flux of all lamps (item 26c).
+# Behavior:  The flux is multiplied by the number of lamps, so the luminaire with two lamps is twice as bright in the IES file.
 # Output:    1 lamp 1200.000 cd, 2 lamps 2400.000 cd
 set -euo pipefail
 folder=$(mktemp -d)

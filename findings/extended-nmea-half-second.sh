@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # extended-nmea 2.1.3, npm.
-# Guess:     a GPS receiver's time 123519.50 is half a second past 12:35:19, as 123519.500 is
-# Behaviour: two digits are read as a number of milliseconds: 50, and a receiver with ten positions a second seems to send them all in its first tenth
+# Standard:  AIS and NMEA
+# Guess:     The GPS time 123519.50 is half a second after 12:35:19, the same as 123519.500.
+# Behavior:  The two digits are read as 50 milliseconds. A receiver with ten positions per second appears to send them all in the first tenth of a second.
 # Output:    123519.500 -> 500 ms, 123519.50 -> 50 ms
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gcode-toolpath 3.0.0, npm.
-# Guess:     a mill at X5 that is told G91 X5 is then at X10, whether on one line or two: G1 still holds (NIST's RS274/NGC: modal groups, order of execution)
-# Behaviour: on one line the X5 is passed over, and the mill stays at X5
+# Standard:  G-code
+# Guess:     G91 X5 moves a mill from X5 to X10, whether it is written on one line or two, because G1 remains active (NIST RS274/NGC, modal groups and order of execution).
+# Behavior:  On a single line, the X5 is ignored and the mill stays at X5.
 # Output:    two lines X10, one line X5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gddpy 1.0.3, PyPI.
-# Guess:     growing degree days after Baskerville and Emin are those of the daily mean when even the night is above the crop's 10 °C: 8.5 for 12 to 25 °C
-# Behaviour: days with a cold night are worked out; one with a warm night is a TypeError, since Python's own min and max are taken for the temperatures
+# Standard:  Weather and air quality
+# Guess:     Baskerville-Emin growing degree days follow the daily mean if even the night is above the crop's base of 10 °C. A day of 12 to 25 °C yields 8.5.
+# Behavior:  Days with a cold night are computed. A warm night raises a TypeError, because Python's built-in min and max are used in place of the temperatures.
 # Output:    5 to 25 6.1, 12 to 25 TypeError
 set -euo pipefail
 folder=$(mktemp -d)

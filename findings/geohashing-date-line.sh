@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # geohashing 2.0.1 and latlon-geohash 2.0.0, npm.
-# Guess:     the cell east of Fiji's rvp lies over the date line, at 2j0, since the earth is round, and ships nearby are found on both sides
-# Behaviour: for geohashing the earth ends at 180 degrees, and asking for a neighbour over the line is an error; latlon-geohash finds it
+# Standard:  Geographic formats
+# Guess:     The cell east of Fiji's rvp is 2j0, across the date line, so nearby ships are found on both sides.
+# Behavior:  geohashing does not wrap at 180 degrees and throws an error for a neighbor across the line. latlon-geohash finds the neighbor.
 # Output:    rvn rvp rvp, rvp RangeError 2j0
 set -euo pipefail
 folder=$(mktemp -d)

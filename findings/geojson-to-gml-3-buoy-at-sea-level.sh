@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # geojson-to-gml-3 2.0.2, npm.
-# Guess:     with coordinateOrder = false GML has the latitude first: a buoy at 60.39 N, 5.32 E and height 0 is written 60.39 5.32 0
-# Behaviour: a height of 0 is taken for a missing one, and all three numbers are reversed; at a height of 12 m the order is right
+# Standard:  Geographic formats
+# Guess:     With coordinateOrder = false, GML has the latitude first, so a buoy at 60.39 N, 5.32 E and height 0 is written as 60.39 5.32 0.
+# Behavior:  A height of 0 is treated as missing, and all three numbers are reversed. At a height of 12 m, the order is correct.
 # Output:    60.39 5.32 12, 0 60.39 5.32
 set -euo pipefail
 folder=$(mktemp -d)

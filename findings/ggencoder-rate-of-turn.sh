@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ggencoder 1.0.10, npm.
-# Guess:     a ship's AIS position report is read in units throughout: 10 knots, course 90 degrees, turning 100 degrees a minute
-# Behaviour: the rate of turn stays as it is sent, 4.733 times its square root (ITU-R M.1371-5, message 1): 47 for 100 degrees a minute, but 21 for 20
+# Standard:  AIS and NMEA
+# Guess:     All fields of an AIS position report are converted to their units: 10 knots, a course of 90 degrees and a turn of 100 degrees per minute.
+# Behavior:  The rate of turn keeps its encoded form, 4.733 times its square root (ITU-R M.1371-5, message 1). It is 47 for 100 degrees per minute and 21 for 20.
 # Output:    10 90 47, 10 90 21
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gps-time 1.0.8, npm.
-# Guess:     GPS time goes on evenly: a quarter of a second after 1384035218000 ms it is 1384035218250
-# Behaviour: a time that is no whole second is taken for a leap second, and every reading with milliseconds is half a second late
+# Standard:  GNSS, satellites and time
+# Guess:     GPS time is continuous, so a quarter of a second after 1384035218000 ms it is 1384035218250.
+# Behavior:  Any time that is not a whole second is treated as a leap second, so every reading with milliseconds is half a second late.
 # Output:    0 -> 1384035218000, 250 -> 1384035218750, back 750
 set -euo pipefail
 folder=$(mktemp -d)

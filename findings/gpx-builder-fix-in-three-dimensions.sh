@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gpx-builder 6.0.0, npm.
-# Guess:     a point's GPS fix is written as one of five words: none, 2d, 3d, dgps or pps (GPX 1.1, fixType)
-# Behaviour: only a number is written: 3d is left out without an error, and 3 becomes <fix>3</fix>, which GPX does not allow
+# Standard:  Geographic formats
+# Guess:     A point's GPS fix is written as none, 2d, 3d, dgps or pps (GPX 1.1, fixType).
+# Behavior:  Only numbers are written. The value 3d is silently omitted, and 3 becomes <fix>3</fix>, which GPX does not allow.
 # Output:    3d: <sat>7</sat>, 3: <fix>3</fix><sat>7</sat>
 set -euo pipefail
 folder=$(mktemp -d)

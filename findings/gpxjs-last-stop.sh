@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @we-gold/gpxjs 1.2.0 with @xmldom/xmldom 0.8.10, npm.
-# Guess:     a track with points at 12:00, 12:10 and 12:40 (GPX 1.1, <time>) took 40 minutes and ended at 12:40
-# Behaviour: the last point's time is ignored: 10 minutes, until 12:10; the distance does include the last point
+# Standard:  Geographic formats
+# Guess:     A track with points at 12:00, 12:10 and 12:40 (GPX 1.1, <time>) lasts 40 minutes and ends at 12:40.
+# Behavior:  The last point's time is ignored, so the track lasts 10 minutes and ends at 12:10. The distance does include the last point.
 # Output:    12.2 km, 10 minutes, until 12:10
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gs1-barcode-parser-mod 1.2.1, npm.
-# Guess:     a crate of apples that were picked from 1 September to 8 October 2025 says so under AI 7007, which has room for two dates (GS1 General Specifications, Harvest date)
-# Behaviour: only the first date is read as one; the second, 251008, is taken for another field, 008 under AI 251 (reference to source)
+# Standard:  GS1 and EPCIS
+# Guess:     A crate of apples harvested from 1 September to 8 October 2025 has both dates under AI 7007 (GS1 General Specifications, Harvest date).
+# Behavior:  Only the first date is parsed. The second, 251008, is mistaken for the value 008 under AI 251 (reference to source).
 # Output:    01 09506000134352, 7007 2025-09-01, 251 008
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gs123 4.0.1 and zxing-cpp 3.2.1, PyPI.
-# Guess:     a GS1 DataMatrix begins with the character FNC1 and does not contain the brackets of the printed text; a scanner reports it as ]d2 (GS1 General Specifications, GS1 DataMatrix)
-# Behaviour: FNC1 is missing, and the brackets are encoded: zxing-cpp reports an ordinary Data Matrix, ]d1
+# Standard:  GS1 and EPCIS
+# Guess:     A GS1 DataMatrix starts with FNC1 and omits the parentheses of the printed text, so a scanner reports it as ]d2 (GS1 General Specifications, GS1 DataMatrix).
+# Behavior:  FNC1 is missing, and the parentheses are encoded. zxing-cpp reports an ordinary Data Matrix, ]d1.
 # Output:    ]d1 (01)09506000134352(21)SN7
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gs1js 0.0.2, npm.
-# Guess:     the label (01)09506000134352(3103)001500 has a weight of 1.500 kg under AI 3103: the last 3 says where the point is
-# Behaviour: every AI has two digits: the weight is under 31, and the point's place is the value's first digits, 03001500
+# Standard:  GS1 and EPCIS
+# Guess:     The label (01)09506000134352(3103)001500 has a weight of 1.500 kg under AI 3103, whose last digit gives the position of the decimal point.
+# Behavior:  Every AI is assumed to have two digits. The weight appears under 31, and the decimal position becomes the start of the value, 03001500.
 # Output:    01 09506000134352, 31 03001500
 set -euo pipefail
 folder=$(mktemp -d)

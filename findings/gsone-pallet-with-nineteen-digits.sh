@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gsone 0.1.0, PyPI.
-# Guess:     a pallet's number (SSCC) has 18 digits (GS1 General Specifications, AI 00): the extension digit 3, the company 9521321, its number 117 in nine digits, and a check digit over them all, 7
-# Behaviour: company and number are filled up to 17 digits without the extension digit, which comes on top: there are 19, and the check digit leaves it out
+# Standard:  GS1 and EPCIS
+# Guess:     A pallet's SSCC has 18 digits (GS1 General Specifications, AI 00): the extension digit 3, the company prefix 9521321, the serial number 117 in nine digits, and the check digit 7 over all of them.
+# Behavior:  The prefix and serial number are padded to 17 digits before the extension digit is added. The result has 19 digits, and the check digit omits the extension digit.
 # Output:    (00)3952132100000001172
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gtfs-utils 5.1.0, npm.
-# Guess:     a bus every twenty minutes from 8:00 to 9:00 leaves at 8:00, 8:20 and 8:40 (GTFS, frequencies.txt, exact_times 1); the 0:00 of its stop times only says how long it takes from there
-# Behaviour: it leaves at midnight and at 8:40: each departure replaces the one before, and the pattern is taken for a bus of its own
+# Standard:  GTFS
+# Guess:     A bus that runs every twenty minutes from 8:00 to 9:00 departs at 8:00, 8:20 and 8:40 (GTFS, frequencies.txt, exact_times 1). The 0:00 in its stop times is only the origin for travel times.
+# Behavior:  The bus departs at midnight and at 8:40. Each departure overwrites the previous one, and the template is treated as a trip.
 # Output:    00:00 08:40
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gtfs-utils 5.1.0, npm.
-# Guess:     a Paris operator's train that reaches London at 14:20 in the timetable is there at 12:20 UTC: all its times are in the operator's time zone, also at stops that have another (GTFS, stops.txt, stop_timezone)
-# Behaviour: at such a stop they are taken for the stop's own time, and the train is an hour late
+# Standard:  GTFS
+# Guess:     A Paris operator's train that is scheduled in London at 14:20 arrives at 12:20 UTC, because all times use the operator's time zone, even at stops in another zone (GTFS, stops.txt, stop_timezone).
+# Behavior:  At such a stop, times are interpreted in the stop's zone, so the train is an hour late.
 # Output:    Paris 10:00, London 13:20
 set -euo pipefail
 folder=$(mktemp -d)

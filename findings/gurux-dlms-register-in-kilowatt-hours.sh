@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # gurux-dlms 1.0.203, PyPI.
-# Guess:     a register that counts in thousands of Wh is pushed with the scaler 3, its power of ten (0f03)
-# Behaviour: it is pushed with 2, as one that counts in hundreds: the reader gets a tenth of the energy
+# Standard:  DLMS, IEC 62056 and SML
+# Guess:     A register that counts in thousands of Wh is pushed with the scaler 3, its power of ten (0f03).
+# Behavior:  It is pushed with the scaler 2, like a register that counts in hundreds. The receiver gets a tenth of the energy.
 # Output:    10: 0f01, 100: 0f02, 1000: 0f02, 10000: 0f04
 set -euo pipefail
 folder=$(mktemp -d)
@@ -18,7 +19,7 @@ def push(scaler):
     energy.scaler, energy.unit = scaler, Unit.ACTIVE_ENERGY
     setup.pushObjectList.append((energy, GXDLMSCaptureObject(3, 0)))
     (frame,) = GXDLMSNotify(True, 1, 1, InterfaceType.WRAPPER).generatePushSetupMessages(None, setup)
-    return f"{scaler}: {bytes(frame)[-4:-2].hex()}"  # the unit follows
+    return f"{scaler}: {bytes(frame)[-4:-2].hex()}"  # The unit follows the scaler.
 print(", ".join(map(push, (10, 100, 1000, 10000))))
 END
 )

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # hart-protocol 2023.6.0, PyPI.
-# Guess:     HART's command 17 writes a message of 32 characters with six bits each: CLEANED IN MAY, then 18 spaces
-# Behaviour: only the last 8 characters are packed: the device gets 24 @ signs and 8 spaces (shown as _)
+# Standard:  HART and IO-Link
+# Guess:     HART command 17 writes a message of 32 six-bit characters, here CLEANED IN MAY followed by 18 spaces.
+# Behavior:  Only the last 8 characters are packed. The device receives 24 @ characters and 8 spaces (shown as _).
 # Output:    @@@@@@@@@@@@@@@@@@@@@@@@________
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # haystack-units 2.0.8, npm.
-# Guess:     a pump that turns 60 times a minute (rpm) makes one turn, 6.28 radians, a second (rad/s)
-# Behaviour: the minute is left out, and the pump turns 60 times as fast; other units for a minute are right
+# Standard:  Project Haystack
+# Guess:     A pump at 60 rpm makes one revolution per second, which is 6.28 rad/s.
+# Behavior:  The conversion from minutes is missing, so the result is 60 times too high. Other per-minute units are correct.
 # Output:    60 rpm 376.99 rad/s, 60 cpm 1.00 Hz
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # hl7-date 1.0.1, npm.
-# Guess:     a monitor's reading of 10:15 UTC on 1 July 2026 is written 202607010615-0400 in New York and 202607011215+0200 in Berlin (HL7 v2, type DTM)
-# Behaviour: east of Greenwich the offset has two signs, and is no HL7 time
+# Standard:  HL7
+# Guess:     A monitor reading at 10:15 UTC on 1 July 2026 is written as 202607010615-0400 in New York and as 202607011215+0200 in Berlin (HL7 v2, type DTM).
+# Behavior:  East of Greenwich, the offset has two signs, so the result is not a valid HL7 time.
 # Output:    202607010615-0400 202607011215+-200
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # hl7parser 1.0.1, npm.
-# Guess:     a ward's pulse oximeter that measured at 20260704123015+0200 (HL7 v2, type DTM) did so at 10:30:15 UTC
-# Behaviour: the offset is left out, and the time is that of the computer which reads it: 12:30:15 there, and two hospitals have two times for one reading
+# Standard:  HL7
+# Guess:     A pulse oximeter reading at 20260704123015+0200 (HL7 v2, type DTM) was taken at 10:30:15 UTC.
+# Behavior:  The offset is ignored, and the time is parsed as 12:30:15 in the computer's local zone. Two hospitals get different times for one reading.
 # Output:    UTC 2026-07-04T12:30:15.000Z, Asia/Tokyo 2026-07-04T03:30:15.000Z
 set -euo pipefail
 folder=$(mktemp -d)

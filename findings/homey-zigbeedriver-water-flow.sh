@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # homey-zigbeedriver 2.2.18, npm.
-# Guess:     a Zigbee flow meter reports 1.2 m³/h as 12 (Zigbee Cluster Library, Flow Measurement: tenths), and Homey shows 20 l/min
-# Behaviour: the value is divided by 16.67 instead of multiplied: 0.1 l/min, and 0.6 m³/h is shown as 0
+# Standard:  Zigbee and Z-Wave
+# Guess:     A Zigbee flow meter reports 1.2 m³/h as 12, in tenths (Zigbee Cluster Library, Flow Measurement), and Homey shows 20 l/min.
+# Behavior:  The value is divided by 16.67 instead of multiplied, which gives 0.1 l/min. A flow of 0.6 m³/h is shown as 0.
 # Output:    1.2 m3/h 0.1 l/min, 0.6 m3/h 0 l/min
 set -euo pipefail
 folder=$(mktemp -d)

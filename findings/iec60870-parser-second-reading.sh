@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # iec60870-parser 0.1.1, PyPI.
-# Guess:     a substation counts the frames that it sends, 0, 1, 2, and repeats the count of those it got (IEC 60870-5-104, 5.1): a grid operator that only listens gets three readings with 0 as the second number
-# Behaviour: T104Session takes the second number for the first: of a substation's readings only the first counts as valid
+# Standard:  IEC 60870, IEC 61850 and DNP3
+# Guess:     A substation numbers the frames that it sends 0, 1, 2 and also includes its count of received frames (IEC 60870-5-104, 5.1). A grid operator that only listens gets three readings with a receive count of 0.
+# Behavior:  T104Session mistakes the receive count for the send count, so only the first reading is considered valid.
 # Output:    0 VALID, 1 CORRUPTED, 2 CORRUPTED
 set -euo pipefail
 folder=$(mktemp -d)
@@ -11,7 +12,7 @@ python3 -m venv "$folder"
 seen=$("$folder/bin/python" - <<'END'
 from iec60870 import T104Session
 session = T104Session()
-point = bytes.fromhex("01010300010001000001")  # single point 1 is on
+point = bytes.fromhex("01010300010001000001")  # Single point 1 is on.
 for sent in range(3):
     frame = bytes([0x68, 4 + len(point), sent << 1, 0, 0, 0]) + point
     result = session.parse(frame)

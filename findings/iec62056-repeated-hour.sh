@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # iec62056 0.5.1, PyPI.
-# Guess:     when summer ends, a Dutch meter's clock shows 02:30 twice, an hour apart, and says which it is: 251026023000S, then 251026023000W (DSMR P1, timestamps)
-# Behaviour: the letter is left out, and both have the offset that the reading computer's own clock has now: they are the same moment
+# Standard:  DLMS, IEC 62056 and SML
+# Guess:     When daylight saving time ends, a Dutch meter shows 02:30 twice, an hour apart, as 251026023000S and then 251026023000W (DSMR P1, timestamps).
+# Behavior:  The letter is ignored, and both times get the computer's current offset. They become the same instant.
 # Output:    0:00:00
 set -euo pipefail
 folder=$(mktemp -d)

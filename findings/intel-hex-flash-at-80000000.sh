@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # intel-hex 0.2.0 and nrf-intel-hex 1.4.0, npm.
-# Guess:     firmware for flash at 80000000, where Infineon's TriCore in cars has it, is read like that for 08000000; an Intel HEX file has addresses of 32 bits
-# Behaviour: the upper half of the address becomes a negative number in both libraries, and the first data an error
+# Standard:  Firmware images
+# Guess:     Firmware for flash at 80000000, as in Infineon's automotive TriCore, is parsed like firmware at 08000000, because Intel HEX has 32-bit addresses.
+# Behavior:  In both libraries, the upper half of the address becomes negative, and the first data causes an error.
 # Output:    08000000 01020304 01020304, 80000000 RangeError Error
 set -euo pipefail
 folder=$(mktemp -d)

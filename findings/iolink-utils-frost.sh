@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # iolink-utils 0.1.0, PyPI.
-# Guess:     an IO-Link sensor's temperature is a signed number (IntegerT) where its device description says so: 00d7 is 21.5 °C, ffce five degrees below zero, both in tenths
-# Behaviour: signed numbers are read like unsigned ones, and the frost is 6548.6 °C
+# Standard:  HART and IO-Link
+# Guess:     An IO-Link temperature is signed if the device description declares it as IntegerT. In tenths, 00d7 is 21.5 °C and ffce is -5 °C.
+# Behavior:  Signed numbers are read as unsigned, so -5 °C becomes 6548.6 °C.
 # Output:    215 65486
 set -euo pipefail
 folder=$(mktemp -d)

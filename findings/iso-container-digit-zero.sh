@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # iso-container 1.1.0 and iso6346-containers 0.2.1, PyPI.
-# Guess:     a container's check digit is its weighted sum modulo 11, with 0 for a remainder of 10 (ISO 6346, annex A): CSQU0000070 is right
-# Behaviour: iso-container compares the remainder itself, and refuses about one right number in eleven; iso6346-containers takes both
+# Standard:  Containers and packing
+# Guess:     A container's check digit is its weighted sum modulo 11, with 0 for a remainder of 10 (ISO 6346, annex A), so CSQU0000070 is valid.
+# Behavior:  iso-container compares the remainder directly and rejects about one valid number in eleven. iso6346-containers accepts both test numbers.
 # Output:    CSQU3054383 True True, CSQU0000070 False True
 set -euo pipefail
 folder=$(mktemp -d)

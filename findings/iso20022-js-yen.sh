@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # iso20022.js 0.0.15, npm.
-# Guess:     amounts count the currency's smallest unit: 5000 cents are 50 EUR, and 5000 yen, which have no cents (ISO 4217), are 5000 JPY
-# Behaviour: every currency is taken to have cents, and the order to the bank says 50 yen; of dinars, which have 1000 fils, ten times the amount is paid
+# Standard:  ISO 20022 and MT940
+# Guess:     Amounts are in the currency's minor unit. 5000 cents are 50 EUR, and 5000 yen are 5000 JPY, because the yen has no minor unit (ISO 4217).
+# Behavior:  Every currency is assumed to have cents, so the payment order is for 50 yen. For dinars, which have 1000 fils, ten times the amount is paid.
 # Output:    EUR 50, JPY 50, KWD 50
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # isoxml 1.11.2, npm.
-# Guess:     a farm's map of what to spread (ISO 11783-10, a grid of type 2) gives back both strips that went in: 7 in the west, 0 in the east, along the water
-# Behaviour: cells with 0 are left out, as if they were no part of the field; nothing tells "spread nothing" from "not mapped"
+# Standard:  ISOBUS
+# Guess:     A farm's application map (ISO 11783-10, grid type 2) returns both of its strips: 7 in the west, and 0 in the east along the water.
+# Behavior:  Cells with 0 are omitted, as if they were outside the field. "Spread nothing" cannot be distinguished from "not mapped".
 # Output:    7 and 3: 7 3, 7 and 0: 7
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # jsonpathly 3.0.0 and json-p3 2.3.1, npm.
-# Guess:     $..[?@.n=='t'].v finds the sensor t at any depth, as $.e[?@.n=='t'].v finds it in its list
-# Behaviour: a filter right after .. finds nothing and reports no error; json-p3 finds the value with both paths
+# Standard:  JSONPath
+# Guess:     The query $..[?@.n=='t'].v finds the sensor t at any depth, just as $.e[?@.n=='t'].v finds it in its array.
+# Behavior:  A filter directly after .. matches nothing and reports no error. json-p3 finds the value with both queries.
 # Output:    jsonpathly [21.5] [], json-p3 [21.5] [21.5]
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # knx 2.5.4, npm.
-# Guess:     KNX sensors send 7fff where they have no valid temperature (DPT 9), and the library tells it apart from a value
-# Behaviour: it is a temperature like any other: 670760.96 °C
+# Standard:  KNX and BACnet
+# Guess:     KNX sensors send 7fff when they have no valid temperature (DPT 9), and the library distinguishes it from a value.
+# Behavior:  It is decoded as an ordinary temperature of 670760.96 °C.
 # Output:    21.5 670760.96
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # knxpy 0.2.7, PyPI.
-# Guess:     a temperature of -0.004 degrees goes to KNX as 0, the nearest of the hundredths that DPT 9 has
-# Behaviour: the digits are cut off, but not the sign, and a sign without digits (8000) is the lowest number: -20.48
+# Standard:  KNX and BACnet
+# Guess:     A temperature of -0.004 degrees is encoded as 0, the nearest hundredth that KNX DPT 9 can represent.
+# Behavior:  The digits are truncated, but the sign is kept. The result, 8000, is the lowest number, -20.48.
 # Output:    0.004 0.0, -0.004 -20.48, -0.5 -0.5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # knxultimate 5.4.0, npm.
-# Guess:     KNX sends four room setpoints in one message (DPT 213.100) as signed 16-bit numbers in steps of 0.02 degrees: 21 degrees is 1050, 17 degrees is 850
-# Behaviour: they are written and read as 16-bit floats (DPT 9): other devices read 61.96 and 34 degrees, and their 21 degrees are read as 10.5
+# Standard:  KNX and BACnet
+# Guess:     KNX sends four room setpoints in one message (DPT 213.100) as signed 16-bit integers in steps of 0.02 degrees, so 21 degrees is 1050 and 17 degrees is 850.
+# Behavior:  The setpoints are written and read as 16-bit floats (DPT 9). Other devices read 61.96 and 34 degrees, and their 21 degrees is read as 10.5.
 # Output:    21 17 sent as 61.96 34.00, 21 read as 10.5
 set -euo pipefail
 folder=$(mktemp -d)

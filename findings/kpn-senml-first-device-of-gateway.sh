@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # kpn-senml 1.0.1, PyPI.
-# Guess:     a gateway's pack with the packs of two devices in it names both devices: cellar/t and attic/t
-# Behaviour: the gateway's name replaces that of the first device, whose values cannot be told from the gateway's own
+# Standard:  SenML and LwM2M
+# Guess:     A gateway's pack that contains the packs of two devices names both devices, as cellar/t and attic/t.
+# Behavior:  The gateway's name replaces the first device's name, so that device's values cannot be distinguished from the gateway's.
 # Output:    gateway/t attic/t
 set -euo pipefail
 folder=$(mktemp -d)

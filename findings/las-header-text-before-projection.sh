@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # las-header 0.0.4, npm.
-# Guess:     the EPSG code of a laser scan is found wherever its record is in the file, since each record gives its own length (ASPRS LAS 1.2, Variable Length Records)
-# Behaviour: the content of a record is not skipped: if a text record comes first, the EPSG code is undefined
+# Standard:  Data logger files
+# Guess:     The EPSG code of a laser scan is found at any record position, because each record states its length (ASPRS LAS 1.2, Variable Length Records).
+# Behavior:  Record contents are not skipped. If a text record comes first, the EPSG code is undefined.
 # Output:    projection first 25832, text first undefined
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @minhducsun2002/leb128 1.0.0, npm.
-# Guess:     a contract in WebAssembly gets a temperature of -100, in tenths, as the signed number 9c7f (WebAssembly, 5.2.2), as it gets -300 as d47d
-# Behaviour: the sign has no room where a number fills its seven bits: -100 is 1c, which is 28 for everyone else and -4 for the library itself
+# Standard:  Number encodings (BCD, LEB128, check digits)
+# Guess:     A WebAssembly contract receives a temperature of -100 tenths as the signed number 9c7f (WebAssembly, 5.2.2), just as it receives -300 as d47d.
+# Behavior:  The sign is lost if a number fills all seven bits. -100 is encoded as 1c, which other decoders read as 28 and the library reads as -4.
 # Output:    -300 d47d -300, -100 1c -4
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # lora-packet 0.9.3, npm.
-# Guess:     a device that looks for its network again (LoRaWAN 1.1, 6.2.4, rejoin-request type 1) counts its tries in the two bytes after its DevEUI: 0005 is the fifth, as in type 0
-# Behaviour: in type 1 the count is read from the middle of the DevEUI, and never changes
+# Standard:  LoRaWAN and Cayenne LPP
+# Guess:     A rejoin-request of type 1 (LoRaWAN 1.1, 6.2.4) counts its attempts in the two bytes after the DevEUI, so 0005 is the fifth attempt, as in type 0.
+# Behavior:  For type 1, the counter is read from the middle of the DevEUI and never changes.
 # Output:    type 0 0005, type 1 0405
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # lwm2m-codec 0.1.1, npm.
-# Guess:     the voltages of a device's power sources (/3/0/7) are integers in TLV, as its free memory (/3/0/10) is: 3800 is 0ed8
-# Behaviour: where a resource has instances, their numbers are text both ways: 3800 is written as 33383030, and a peer's right 0001 and 0002 are read as control characters
+# Standard:  SenML and LwM2M
+# Guess:     The voltages of a device's power sources (/3/0/7) are TLV integers, like its free memory (/3/0/10), so 3800 is 0ed8.
+# Behavior:  Numbers in resource instances are encoded and decoded as text. 3800 is written as 33383030, and a peer's valid 0001 and 0002 are read as control characters.
 # Output:    c20a0ed8 8607440033383030 {"0":"\u0000\u0001","1":"\u0000\u0002"}
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @macder/binpackingjs 2.3.2 and binpackingjs 4.1.0, npm.
-# Guess:     two crates of 400 x 230 x 110 cm fit into a 20-foot container, 235 wide, 239 high and 589 long: lying flat, one on the other, they are 220 cm high
-# Behaviour: @macder/binpackingjs turns the first crate flat, but still counts it as 230 cm high, and has no room for the second; binpackingjs packs both
+# Standard:  Containers and packing
+# Guess:     Two crates of 400 x 230 x 110 cm fit into a 20-foot container that is 235 cm wide, 239 cm high and 589 cm long. Stacked flat, they are 220 cm high.
+# Behavior:  @macder/binpackingjs lays the first crate flat but still counts it as 230 cm high, so the second does not fit. binpackingjs packs both.
 # Output:    @macder/binpackingjs 1, binpackingjs 2
 set -euo pipefail
 folder=$(mktemp -d)

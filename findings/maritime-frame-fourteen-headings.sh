@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # maritime-frame 0.1.0, PyPI.
-# Guess:     a ship's compass sends its heading ten times a second, each in one CAN frame (NMEA 2000, PGN 127250): fourteen frames are fourteen messages
-# Behaviour: every frame is taken for a part of a longer message, and the heading for its length: fourteen frames are one message of 92 bytes
+# Standard:  AIS and NMEA
+# Guess:     A ship's compass sends its heading ten times per second, each in a single CAN frame (NMEA 2000, PGN 127250), so fourteen frames are fourteen messages.
+# Behavior:  Every frame is treated as part of a longer message, and the heading is read as its length. Fourteen frames become one message of 92 bytes.
 # Output:    13 PARTIAL_STREAM, 1 VALID_FRAME, 92 bytes
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pymbusparser 0.5.3 and pymeterbus 0.8.5, PyPI.
-# Guess:     an M-Bus record with the unit kWh (VIF 06) has kWh both as an integer and as a float: 12 and 12.5 kWh are 12000 and 12500 Wh
-# Behaviour: pymbusparser leaves the float without the unit's factor and says 12.5 Wh; pymeterbus says 12500 Wh
+# Standard:  M-Bus
+# Guess:     The unit kWh (VIF 06) of an M-Bus record applies to both integers and floats, so 12 and 12.5 kWh are 12000 and 12500 Wh.
+# Behavior:  pymbusparser does not scale the float and reports 12.5 Wh. pymeterbus reports 12500 Wh.
 # Output:    pymbusparser 12000 12.5, pymeterbus 12000 12500
 set -euo pipefail
 folder=$(mktemp -d)

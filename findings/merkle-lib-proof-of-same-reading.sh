@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # merkle-lib 2.0.10, npm.
-# Guess:     a reading's proof is found by its hash, also when the hash was made anew from the reading
-# Behaviour: only the very same Buffer that the tree was made of is found; an equal one, from a file or from another program, has no proof (null)
+# Standard:  IPFS and Merkle trees
+# Guess:     A reading's proof can be looked up by its hash, even if the hash was recomputed from the reading.
+# Behavior:  Only the Buffer object from which the tree was built is found. An equal Buffer, from a file or another program, has no proof (null).
 # Output:    same Buffer 5, equal Buffer null
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # merkle-tools 1.4.1, npm.
-# Guess:     a tree of three readings that gets a fourth has the root of a tree that had four from the start
-# Behaviour: in Bitcoin's kind of tree, where the last of an odd number counts twice, its copy stays among the readings: they are six in the end, and the root is another
+# Standard:  IPFS and Merkle trees
+# Guess:     Adding a fourth reading to a tree of three gives the same root as building the tree from all four.
+# Behavior:  A Bitcoin-style tree duplicates the last of an odd number of leaves, and the duplicate remains among the readings. The tree ends up with six leaves and a different root.
 # Output:    makeTree 4 same, makeBTCTree 6 other
 set -euo pipefail
 folder=$(mktemp -d)

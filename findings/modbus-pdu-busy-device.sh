@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # modbus-pdu 1.14.1, npm.
-# Guess:     a drive's answer 0b ffff 0108 to Get Comm Event Counter is a busy one (status ffff) with 264 events (the example of the MODBUS Application Protocol, 6.9)
-# Behaviour: a byte is read for each of the two words: both numbers come from the status, and it is always 0 or 255 events; the event log's 264 are read
+# Standard:  Modbus and SunSpec
+# Guess:     The response 0b ffff 0108 to Get Comm Event Counter means that a drive is busy (status ffff) and has 264 events (the example in MODBUS Application Protocol, 6.9).
+# Behavior:  One byte is read for each of the two words, so both numbers come from the status and the count is always 0 or 255. The event log's count of 264 is read correctly.
 # Output:    counter 255, log 264
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # modbus-tcp 0.4.13, npm.
-# Guess:     a Modbus server answers Write Single Coil with the value from the request (MODBUS Application Protocol, 6.5): ff00 for on, 0000 for off
-# Behaviour: the server always answers ff00, whatever value it is told to answer with: a pump that was switched off is reported as on
+# Standard:  Modbus and SunSpec
+# Guess:     A Modbus server responds to Write Single Coil with the requested value, ff00 for on or 0000 for off (MODBUS Application Protocol, 6.5).
+# Behavior:  The server always responds with ff00, whichever value it is given. A pump that was switched off is reported as on.
 # Output:    on ff00 -> ff00, off 0000 -> ff00
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mpg-heatindex 0.2.3, PyPI.
-# Guess:     the heat index is the temperature that hot, moist air feels like; for a frosty day the answer is about the temperature itself, or none
-# Behaviour: the formula for 27 °C and above (Rothfusz; the US weather service has another one below) is used for every day: the colder it is, the hotter it feels
+# Standard:  Weather and air quality
+# Guess:     The heat index is the perceived temperature of hot, humid air. For a freezing day, the result is close to the actual temperature, or there is no result.
+# Behavior:  The Rothfusz formula for 27 °C and above is always used, although the US weather service uses another formula below that. The index rises as the temperature falls.
 # Output:    32 °C feels like 34, 10 °C feels like 37, 0 °C feels like 67
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mqtt-pattern 2.1.1, npm.
-# Guess:     a level of a topic may be empty, and + stands for it: +/+ matches /finance, the standard's own example (MQTT 5.0, 4.7.1.3)
-# Behaviour: + wants at least one character: neither /finance nor a topic that ends in / is matched, while # takes both
+# Standard:  MQTT and MQTT-SN
+# Guess:     A topic level may be empty, and + matches it. In the standard's own example, +/+ matches /finance (MQTT 5.0, 4.7.1.3).
+# Behavior:  The + wildcard requires at least one character. It matches neither /finance nor a topic that ends in /, while # matches both.
 # Output:    +/+ /finance false, a/+ a/ false, a/# a/ true
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mqtt-sn-12 1.0.9, PyPI.
-# Guess:     a sleeping client that wakes up sends a PINGREQ with its client ID (MQTT-SN 1.2, 6.14), and the library writes such a packet as it reads one
-# Behaviour: an ID passed to the constructor is left out (0216), and one set with set_client_id makes encode fail
+# Standard:  MQTT and MQTT-SN
+# Guess:     A sleeping client that wakes up sends a PINGREQ with its client ID (MQTT-SN 1.2, 6.14), and the library can both encode and decode this packet.
+# Behavior:  An ID passed to the constructor is omitted (0216), and an ID set with set_client_id makes encode fail.
 # Output:    read cellar, written 0216, set later AttributeError
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mqtt-spb-wrapper 2.1.2 and amqtt 0.12.1, PyPI.
-# Guess:     an edge node's birth has the bdSeq of its will (Sparkplug 3.0, NBIRTH), by which a host knows that a death is this session's
-# Behaviour: the birth has the next number: the death looks like that of an earlier session, and a host that compares them keeps the node online
+# Standard:  Sparkplug B
+# Guess:     An edge node's birth certificate has the same bdSeq as its last will (Sparkplug 3.0, NBIRTH), so a host can match a death certificate to the session.
+# Behavior:  The birth certificate has the next number. The death certificate appears to belong to an earlier session, so a host that compares them keeps the node online.
 # Output:    NBIRTH 1, NDEATH 0
 set -euo pipefail
 folder=$(mktemp -d)
@@ -36,7 +37,7 @@ async def main():
     await host.subscribe([("spBv1.0/plant/+/line", 0)])
     edge = await asyncio.create_subprocess_exec(sys.executable, "-c", EDGE)
     birth = await hear(host)
-    edge.kill()  # its power goes
+    edge.kill()  # Simulate a power loss.
     print(f"{birth}, {await hear(host)}")
     await host.disconnect()
     await broker.shutdown()

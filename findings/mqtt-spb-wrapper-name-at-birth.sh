@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mqtt-spb-wrapper 2.1.2, PyPI.
-# Guess:     a metric has one name: what a data message reports was announced in the birth (Sparkplug 3.0, DBIRTH)
-# Behaviour: the birth puts DATA/ before the name, data messages do not, and no alias ties the two together
+# Standard:  Sparkplug B
+# Guess:     A metric has the same name in data messages as in the birth certificate that announced it (Sparkplug 3.0, DBIRTH).
+# Behavior:  The birth certificate prefixes the name with DATA/, but data messages do not. No alias links the two names.
 # Output:    birth DATA/Temperature (alias False), data Temperature (alias False)
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # msconsconverter 2.0.0, PyPI.
-# Guess:     a grid operator's MSCONS message with 1.5 kWh in one quarter of an hour and 2.5 kWh in the next has two values, each with its times
-# Behaviour: it has seven: once there is a value, every segment adds another, with the times read so far, down to the message's end
+# Standard:  EDIFACT and X12
+# Guess:     An MSCONS message with 1.5 kWh in one quarter hour and 2.5 kWh in the next yields two values, each with its time range.
+# Behavior:  It yields seven values. After the first value, every remaining segment adds another, with the times parsed so far.
 # Output:    0000-0015 1.5, 0000-0015 2.5, 0015-0015 2.5, 0015-0030 2.5, 0015-0030 2.5, 0015-0030 2.5, 0015-0030 2.5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # mt940js 1.3.5, npm.
-# Guess:     a payment with the value date 31 December 2025 and the entry date 2 January, 2512310102 (SWIFT MT940, field 61: the entry date has no year), was booked in 2026
-# Behaviour: the entry date gets the year of the value date: 2 January 2025
+# Standard:  ISO 20022 and MT940
+# Guess:     A payment with the value date 31 December 2025 and the entry date 2 January (2512310102) was booked in 2026. The entry date has no year (SWIFT MT940, field 61).
+# Behavior:  The entry date takes the year of the value date and becomes 2 January 2025.
 # Output:    2025-12-31 2025-12-31, 2025-12-31 2025-01-02
 set -euo pipefail
 folder=$(mktemp -d)

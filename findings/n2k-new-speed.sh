@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # n2k 0.5.0, PyPI.
-# Guess:     a number of two bytes in a boat's message (NMEA 2000) can be replaced: 1000 (e803) by 2000 (d007)
-# Behaviour: only its first byte is replaced, and the answer is True: d003, which is 976
+# Standard:  AIS and NMEA
+# Guess:     A two-byte number in an NMEA 2000 message can be changed from 1000 (e803) to 2000 (d007).
+# Behavior:  The call returns True but replaces only the first byte. The result is d003, which is 976.
 # Output:    e803 1000, True, d003 976
 set -euo pipefail
 folder=$(mktemp -d)

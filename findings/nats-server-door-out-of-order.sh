@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nats-server 2.9.10, Debian 12; paho-mqtt 2.2.0, PyPI.
-# Guess:     a reader that comes back gets first what it had not acknowledged, then what came later (MQTT 3.1.1, 4.4 and 4.6): the last word is the door's state
-# Behaviour: the later message comes at once, the older one when its wait for an acknowledgement has run out, after 30 s: a closed door ends up open
+# Standard:  MQTT and MQTT-SN
+# Guess:     A subscriber that reconnects receives its unacknowledged messages before newer ones (MQTT 3.1.1, 4.4 and 4.6), so the last message is the door's current state.
+# Behavior:  The newer message arrives immediately, and the older one arrives after its acknowledgment timeout of 30 s. A closed door appears to be open.
 # Output:    closed, open
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nats-server 2.9.10, Debian 12; paho-mqtt 2.2.0, PyPI.
-# Guess:     a broker of MQTT 3.1.1 carries Sparkplug B, whose topics all begin with spBv1.0
-# Behaviour: a subscription to a topic with a dot is refused (0x80), and so is one with a space, as rooms have in zigbee2mqtt
+# Standard:  Sparkplug B
+# Guess:     An MQTT 3.1.1 broker can carry Sparkplug B, whose topics all start with spBv1.0.
+# Behavior:  A subscription is rejected (0x80) if its topic contains a dot, or a space as in zigbee2mqtt room names.
 # Output:    spBv1.0/plant/NDATA/line 0x80, zigbee2mqtt/living room 0x80, zigbee2mqtt/kitchen 0x01
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ndef 0.2.0, npm.
-# Guess:     the first byte of an NFC tag's text tells its encoding (NFC Forum, Text RTD): 02 is UTF-8, 82 is UTF-16, each with a language of two letters, and both texts here are "21"
-# Behaviour: the encoding is not looked at: the text in UTF-16 has a zero character before each digit
+# Standard:  NFC
+# Guess:     The first byte of an NFC text record gives its encoding (NFC Forum, Text RTD): 02 is UTF-8 and 82 is UTF-16, each with a two-letter language code. Both texts here are "21".
+# Behavior:  The encoding is ignored, so the UTF-16 text has a null character before each digit.
 # Output:    02 "21", 82 "\u00002\u00001"
 set -euo pipefail
 folder=$(mktemp -d)

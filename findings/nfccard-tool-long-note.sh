@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nfccard-tool 0.1.1, npm.
-# Guess:     on an NFC tag the length of a message takes three bytes from 255 on (NFC Forum Type 2 Tag, TLV blocks): a text of 300 letters makes 310 bytes, ff0136
-# Behaviour: the length is always one byte, 36: a phone reads only the first 54 of the 310 bytes
+# Standard:  NFC
+# Guess:     On an NFC tag, message lengths of 255 or more take three bytes (NFC Forum Type 2 Tag, TLV blocks). A text of 300 letters makes a message of 310 bytes, with the length ff0136.
+# Behavior:  The length is always one byte, here 36, so a phone reads only the first 54 of the 310 bytes.
 # Output:    200 letters 03cf, 300 letters 0336
 set -euo pipefail
 folder=$(mktemp -d)

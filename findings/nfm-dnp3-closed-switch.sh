@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nfm-dnp3 1.0.1, PyPI.
-# Guess:     a switch that opened and one that closed differ in the highest bit of an event's flags (IEEE 1815, group 2, variation 1): 01 and 81; the lowest says that the device is there
-# Behaviour: the lowest bit is taken for the state, and every switch of a device that answers is closed; with a time (variation 2) the state is right
+# Standard:  IEC 60870, IEC 61850 and DNP3
+# Guess:     The highest bit of an event's flags is the switch state, so 01 is open and 81 is closed (IEEE 1815, group 2, variation 1). The lowest bit means that the device is online.
+# Behavior:  The lowest bit is read as the state, so every switch of an online device appears closed. Events with a time (variation 2) have the correct state.
 # Output:    without time True True, with time False True
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nmbu.rinex 1.0.1, PyPI.
-# Guess:     a RINEX file lists a satellite system's signals, 13 to a line, and needs a second line only for more than 13 (RINEX 3.04, SYS / # / OBS TYPES)
-# Behaviour: a second line is expected for exactly 13 as well: the next system's line is taken for it, and reading ends with a KeyError
+# Standard:  GNSS, satellites and time
+# Guess:     A RINEX file lists a satellite system's signals with 13 per line, so it needs a second line only for more than 13 (RINEX 3.04, SYS / # / OBS TYPES).
+# Behavior:  A second line is also expected for exactly 13 signals. The next system's line is consumed instead, and parsing fails with a KeyError.
 # Output:    12 G07 E11, 13 KeyError
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # nmea-simple 3.3.0, npm.
-# Guess:     5230,N,01330,E is 52.5 N, 13.5 E, as 5230.0,N,01330.0,E is: NMEA 0183 leaves the point and what follows it to the sender
-# Behaviour: without a point both are 0, a place in the Gulf of Guinea, and the fix counts as valid
+# Standard:  AIS and NMEA
+# Guess:     The position 5230,N,01330,E is 52.5 N, 13.5 E, the same as 5230.0,N,01330.0,E, because the decimal point and fraction are optional in NMEA 0183.
+# Behavior:  Without a decimal point, both coordinates are 0, which is in the Gulf of Guinea. The fix is still considered valid.
 # Output:    5230.0 -> 52.5 13.5 valid, 5230 -> 0 0 valid
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # noaa-gfs-js 1.1.0, npm.
-# Guess:     in NOAA's forecast (GFS, 1° grid, columns 0 to 359 eastwards from Greenwich) the area from 1° west to 1° east is the columns 359, 0 and 1
-# Behaviour: the smaller number is taken for the western edge: columns 1 to 359 are requested, the whole earth except Greenwich; from 1° to 3° east it is right
+# Standard:  Weather and air quality
+# Guess:     In NOAA's GFS forecast (1° grid, columns 0 to 359 east from Greenwich), the area from 1° west to 1° east covers columns 359, 0 and 1.
+# Behavior:  The smaller number is used as the western edge, so columns 1 to 359 are requested, which is everything except Greenwich. The area from 1° to 3° east is correct.
 # Output:    Paris [1:3], London [1:359]
 set -euo pipefail
 folder=$(mktemp -d)

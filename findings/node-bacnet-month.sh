@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # node-bacnet 0.2.4, npm.
-# Guess:     24 January 1991, a Thursday, is 5b011804 in BACnet, the standard's own example (ASHRAE 135, 20.2.12)
-# Behaviour: months count from 0, as JavaScript's do: the other devices get and send each date a month off, and January has no month at all
+# Standard:  KNX and BACnet
+# Guess:     BACnet encodes Thursday, 24 January 1991 as 5b011804, as in the standard's own example (ASHRAE 135, 20.2.12).
+# Behavior:  Months are counted from 0, as in JavaScript. Every date that is sent or received is off by a month, and January gets no valid month.
 # Output:    written 5b001804, read 1991-02-24
 set -euo pipefail
 folder=$(mktemp -d)

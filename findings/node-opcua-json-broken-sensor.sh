@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # node-opcua-json 2.182.2, npm.
-# Guess:     in compact JSON a type without a value is a zero; a sensor that has failed and has no value has no type either
-# Behaviour: it has the type 0 and no value: only the type's number and the status tell it from a reading of zero
+# Standard:  OPC UA
+# Guess:     In compact JSON, a type without a value means zero. A failed sensor without a value has no type either.
+# Behavior:  The failed sensor has the type 0 and no value. Only the type number and the status distinguish it from a reading of zero.
 # Output:    zero {"UaType":11}, failed {"UaType":0,"StatusCode":{"Code":2156658688}}
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # node-opcua-json 2.182.2, npm.
-# Guess:     infinities and NaN are written as the texts "Infinity", "-Infinity" and "NaN" (OPC UA Part 6, 5.4.2.4)
-# Behaviour: they stay numbers, which JSON writes as null, with a good status: too hot, too cold and unknown are the same
+# Standard:  OPC UA
+# Guess:     Infinities and NaN are written as the strings "Infinity", "-Infinity" and "NaN" (OPC UA Part 6, 5.4.2.4).
+# Behavior:  They remain numbers, which JSON writes as null, with a good status. Too hot, too cold and unknown are indistinguishable.
 # Output:    {"UaType":11,"Value":null} {"UaType":11,"Value":null} {"UaType":11,"Value":null}
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # node-verhoeff 0.0.11, npm.
-# Guess:     a serial number, given as its digits 2, 3, 6, has the check digit 3, however often one asks
-# Behaviour: the caller's list is turned around each time, and every second answer is that for 632; a number given as text is safe
+# Standard:  Number encodings (BCD, LEB128, check digits)
+# Guess:     A serial number passed as the digits 2, 3, 6 has the check digit 3 on every call.
+# Behavior:  Each call reverses the caller's array, so every second result is the check digit of 632. A number passed as a string is not affected.
 # Output:    list 3 6, text 3 3
 set -euo pipefail
 folder=$(mktemp -d)

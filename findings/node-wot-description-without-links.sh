@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @node-wot/td-tools 0.9.0, npm.
-# Guess:     a Thing Description that has just been read can be written again: links are optional
-# Behaviour: without links it is read and then fails to be written; an empty list of links helps, and is left out of what is written
+# Standard:  W3C Web of Things
+# Guess:     A parsed Thing Description can be serialized again, even without the optional links.
+# Behavior:  Without links, parsing succeeds but serialization fails. An empty links array avoids the failure and is omitted from the output.
 # Output:    without: TypeError, with: false
 set -euo pipefail
 folder=$(mktemp -d)

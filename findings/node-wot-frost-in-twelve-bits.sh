@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @node-wot/core 0.9.2, npm.
-# Guess:     a signed field has its sign at any width: all bits set is -1 in the twelve bits of a thermometer, as in eight or sixteen
-# Behaviour: only fields of whole bytes have a sign
+# Standard:  W3C Web of Things
+# Guess:     A signed field is signed at any width. With all bits set, a thermometer's twelve-bit field is -1, like a field of eight or sixteen bits.
+# Behavior:  Only fields that consist of whole bytes are read as signed.
 # Output:    8 bits -1, 12 bits 4095, 16 bits -1
 set -euo pipefail
 folder=$(mktemp -d)

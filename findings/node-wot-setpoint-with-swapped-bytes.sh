@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @node-wot/core 0.9.2, npm.
-# Guess:     a setpoint for registers with swapped bytes (byteSeq=BIG_ENDIAN_BYTE_SWAP) is read back as it was written
-# Behaviour: bytes are swapped when they are read, but not when they are written: 1500 comes back as 56325
+# Standard:  W3C Web of Things
+# Guess:     A setpoint for byte-swapped registers (byteSeq=BIG_ENDIAN_BYTE_SWAP) is read back unchanged.
+# Behavior:  Bytes are swapped on reading but not on writing, so 1500 is read back as 56325.
 # Output:    written 000005dc, read 56325
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @st-one-io/nodes7 1.1.2, npm.
-# Guess:     T5 is what is left of a PLC's timer: 127 seconds, which Siemens' S5TIME writes as 2127 (seconds, and three decimal digits), as a date (DT) comes as a date
-# Behaviour: the bits are read as a whole number: 8487
+# Standard:  PLCs (S7, FINS, PLCopen)
+# Guess:     T5 is decoded to the timer's remaining 127 seconds, just as a date (DT) is decoded to a date. Siemens S5TIME encodes this as 2127 (the time base of seconds and three decimal digits).
+# Behavior:  The bits are read as a plain integer, 8487.
 # Output:    8487 2026-12-04T12:30:15.000Z
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ntp-packet-parser 0.5.0, npm.
-# Guess:     a time server's clock that is exact to about a microsecond says so with the precision -20, a power of two in seconds (RFC 5905, 7.3), as its delay of 1/64 second is a number
-# Behaviour: the precision is read without a sign, 236, which is 10^71 seconds; the delay is a date in 1900
+# Standard:  GNSS, satellites and time
+# Guess:     A time server that is accurate to about a microsecond reports the precision -20, a power of two in seconds (RFC 5905, 7.3). Its delay of 1/64 second is also a number.
+# Behavior:  The precision is read as the unsigned number 236, which means 10^71 seconds. The delay is returned as a date in 1900.
 # Output:    236 1900-01-01T00:00:00.015Z
 set -euo pipefail
 folder=$(mktemp -d)

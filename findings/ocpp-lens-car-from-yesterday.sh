@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ocpp-lens 0.2.0, PyPI.
-# Guess:     a charging station's log begins at midnight, while a car is charging; how much that car took cannot be told, since its first meter reading is in yesterday's log
-# Behaviour: the first reading is taken to be 0, and the car to have had all that the meter ever counted: 5011 kWh instead of 11, in the day's sum as well
+# Standard:  OCPP and IEEE 2030.5
+# Guess:     If a charging station's log starts at midnight while a car is charging, the energy of that session is unknown, because its first meter reading is in the previous day's log.
+# Behavior:  The first reading is assumed to be 0, so the session gets the meter's lifetime total, 5011 kWh instead of 11. The daily total has the same error.
 # Output:    whole log 11.0 kWh, from midnight 5011.0 kWh
 set -euo pipefail
 folder=$(mktemp -d)

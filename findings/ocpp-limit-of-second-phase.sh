@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ocpp 2.1.0, PyPI.
-# Guess:     a charging limit for the second phase is sent under its name in OCPP 2.1, limit_L2, as it stands in the package's own schema
-# Behaviour: the name is made from Python's limit_l2 by rule, and the underscore is lost: limitL2, which no charging station knows
+# Standard:  OCPP and IEEE 2030.5
+# Guess:     A charging limit for the second phase is sent under its OCPP 2.1 name, limit_L2, as in the package's own schema.
+# Behavior:  The name is derived automatically from Python's limit_l2 and loses its underscore. No charging station recognizes limitL2.
 # Output:    schema limit_L2, sent limitL2
 set -euo pipefail
 folder=$(mktemp -d)

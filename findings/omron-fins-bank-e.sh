@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # omron-fins 0.5.0, npm.
-# Guess:     the extended memory of an Omron PLC has 16 banks, 0 to F, which FINS calls a0 to af: word 100 of bank E (EE_100) is ae006400
-# Behaviour: bank D is missing in the list, and the next two have moved up: who writes to bank E changes bank D
+# Standard:  PLCs (S7, FINS, PLCopen)
+# Guess:     The extended memory of an Omron PLC has 16 banks, 0 to F, with the FINS codes a0 to af. Word 100 of bank E (EE_100) is ae006400.
+# Behavior:  Bank D is missing from the list, and the next two banks are shifted. A write to bank E changes bank D.
 # Output:    EC_100 ac006400, ED_100 Error, EE_100 ad006400, EF_100 ae006400
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # omronfins 1.0.3, PyPI.
-# Guess:     two setpoints that were written to an Omron PLC, 21.5 and 8.25 (REAL, two words each), are read back in the same order, as two whole numbers are
-# Behaviour: the words are turned around within each value when written, but over the whole answer when read: the setpoints have changed places
+# Standard:  PLCs (S7, FINS, PLCopen)
+# Guess:     The two setpoints 21.5 and 8.25 (REAL, two words each) are read back from an Omron PLC in the order in which they were written, as two integers are.
+# Behavior:  Writing reverses the words of each value, but reading reverses the words of the whole response. The setpoints come back swapped.
 # Output:    SHORT 215 83, FLOAT 8.25 21.5
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # open-sml 1.0.4, npm.
-# Guess:     a meter may leave out zero bytes in front of a number (SML; libsml and smllib read it so): 100000 in five bytes is 5600000186a0, and 6600000186a0 without a sign
-# Behaviour: five bytes with a sign are read; without one the counter has no value, and reading goes on in the middle of it
+# Standard:  DLMS, IEC 62056 and SML
+# Guess:     An SML meter may omit a number's leading zero bytes, as libsml and smllib allow. In five bytes, 100000 is 5600000186a0 if signed and 6600000186a0 if unsigned.
+# Behavior:  The signed form is parsed. The unsigned form has no value, and parsing continues in the middle of it.
 # Output:    5600000186a0 100000 6, 6600000186a0 undefined 1
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @oslojs/cbor 1.0.0, npm.
-# Guess:     a counter in four bytes goes up to 4294967295 (RFC 8949, 3.1): 1a80000000 is 2147483648
-# Behaviour: it goes up to 2147483647; the next count is refused with a TypeError, while the same number in eight bytes is read
+# Standard:  CBOR and CDDL
+# Guess:     A four-byte counter can reach 4294967295 (RFC 8949, 3.1), so 1a80000000 is 2147483648.
+# Behavior:  The maximum is 2147483647, and the next number raises a TypeError. The same number in eight bytes is decoded.
 # Output:    1a7fffffff 2147483647, 1a80000000 TypeError, 1b0000000080000000 2147483648
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pamqp 4.0.1, PyPI.
-# Guess:     a meter's counter in a message's header, 123456789.5, reaches the reader as it is: Python's floats are doubles, and AMQP's tables have a type for them (d)
-# Behaviour: it is sent with half the bits (f): the reader gets 123456792.0, and a place on the map moves as well
+# Standard:  AMQP
+# Guess:     The meter reading 123456789.5 in a message header arrives unchanged, because Python floats are doubles and AMQP tables have a double type (d).
+# Behavior:  It is sent in single precision (f), so the receiver gets 123456792.0. A map coordinate also shifts.
 # Output:    f 123456792.0, f 52.516273498535156
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # peykan 0.2.1, PyPI.
-# Guess:     a car with the fault P0301 answers service 03 on CAN with 43 01 0301: the number of faults, then the faults (SAE J1979)
-# Behaviour: the number is read as part of the first fault, which becomes P0103; with two faults both are wrong
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A car with the fault P0301 responds to service 03 on CAN with 43 01 0301, which is the number of faults followed by the faults (SAE J1979).
+# Behavior:  The count is parsed as part of the first fault, which becomes P0103. With two faults, both are wrong.
 # Output:    P0301 read as P0103, P0301 P0420 read as P0203 P0104
 set -euo pipefail
 folder=$(mktemp -d)

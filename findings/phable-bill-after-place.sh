@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # phable 0.1.29, PyPI.
-# Guess:     reading a building's coordinates from Haystack's JSON does not affect other calculations: 1234567.89 plus 0.10 is 1234567.99
-# Behaviour: it limits all later Decimal arithmetic to six digits: the sum is 1234570; reading the coordinates from Zinc does not
+# Standard:  Project Haystack
+# Guess:     Parsing a building's coordinates from Haystack JSON does not affect other calculations, so 1234567.89 plus 0.10 is 1234567.99.
+# Behavior:  It limits all later Decimal arithmetic to six digits, so the sum is 1234570. Parsing the coordinates from Zinc has no such effect.
 # Output:    Zinc 1234567.99, JSON 1234570
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # piccata 2.0.3, PyPI.
-# Guess:     a CoAP reply in blocks of 16 bytes (size 0) is written as one in blocks of 32 (size 1): Block2 of the first and only block is the number 0, in no bytes (RFC 7959, 2.2), then the payload
-# Behaviour: the number 0 is said to have one byte, which is not there (d1 0a for d0 0a): the reader takes the payload's marker for it, and the temperature for options
+# Standard:  CoAP
+# Guess:     A CoAP response is encoded correctly with 16-byte blocks (size 0), as it is with 32-byte blocks (size 1). For the only block, Block2 is the number 0 in zero bytes (RFC 7959, 2.2), followed by the payload.
+# Behavior:  The option declares a length of one byte but has none (d1 0a instead of d0 0a). The parser reads the payload marker as its value and the temperature as options.
 # Output:    size 0 d10aff32312e35 b'', size 1 d10a01ff32312e35 b'21.5'
 set -euo pipefail
 folder=$(mktemp -d)

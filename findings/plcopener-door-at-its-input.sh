@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # plcopener 0.1.0, PyPI.
-# Guess:     a PLC's project (PLCopen XML) whose code is taken out and put back untouched is the same: the door's contact is still at input %IX0.0
-# Behaviour: the code that is taken out has the variable without its address, and so has the project afterwards: the door is wired to nothing
+# Standard:  PLCs (S7, FINS, PLCopen)
+# Guess:     A PLCopen XML project is unchanged after its code is extracted and reinserted without edits, so the door contact remains at input %IX0.0.
+# Behavior:  The extracted code omits the variable's address, and so does the updated project. The door is no longer bound to an input.
 # Output:    door %IX0.0, door None
 set -euo pipefail
 folder=$(mktemp -d)

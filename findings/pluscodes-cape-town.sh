@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pluscodes 3.0.1 and open-location-code-typescript 1.5.0, npm.
-# Guess:     a place lies in the area of its own plus code, which includes its southern edge: -33.92, 18.42 in Cape Town is 4FRW3CJC+22
-# Behaviour: pluscodes loses the last bit in floating point and gives the code south of it; so it is with nearly half of all latitudes of two digits
+# Standard:  Geographic formats
+# Guess:     A location lies within the area of its plus code, which includes the southern edge. In Cape Town, -33.92, 18.42 is 4FRW3CJC+22.
+# Behavior:  pluscodes loses the last bit in floating point and returns the code to the south. This affects nearly half of all latitudes with two decimal places.
 # Output:    pluscodes 4FRW3CHC+X2, open-location-code-typescript 4FRW3CJC+22
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @jeswr/pretty-turtle 1.8.2 and n3 2.13.12, npm.
-# Guess:     an open door may be "1"^^xsd:boolean, which XML Schema (3.3.2) allows beside true, and stays a boolean when written as Turtle
-# Behaviour: both are written without quotes; a bare 1 is an integer in Turtle, and the door is open once
+# Standard:  RDF and SHACL
+# Guess:     An open door may be "1"^^xsd:boolean, which XML Schema (3.3.2) allows as well as true. The value remains a Boolean when written as Turtle.
+# Behavior:  Both forms are written without quotes. A bare 1 is an integer in Turtle, so the type changes.
 # Output:    true -> boolean, 1 -> integer
 set -euo pipefail
 folder=$(mktemp -d)

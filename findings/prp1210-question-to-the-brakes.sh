@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # prp1210 0.1.0, PyPI.
-# Guess:     a diagnostic tool (address f9) that asks a truck's brakes (0b) for their faults sends the CAN identifier 18ea0bf9, with the destination in the third byte (SAE J1939-21, PDU1)
-# Behaviour: set_destination has no effect: the identifier is 18ea00f9, and the request goes to the engine (00)
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A diagnostic tool (address f9) that requests the faults of a truck's brakes (0b) sends the CAN identifier 18ea0bf9, with the destination in the third byte (SAE J1939-21, PDU1).
+# Behavior:  set_destination has no effect. The identifier is 18ea00f9, so the request goes to the engine (00).
 # Output:    18ea00f9, to 0
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # py61850 0.4.0, PyPI.
-# Guess:     a substation's name, Zürich, comes back as it was: such names are MMS strings in IEC 61850-8-1, in UTF-8, and the library writes them so
-# Behaviour: they are read as Latin-1, and the name has a letter more: ZÃ¼rich
+# Standard:  IEC 60870, IEC 61850 and DNP3
+# Guess:     The substation name Zürich survives a round trip, because IEC 61850-8-1 uses MMS strings in UTF-8 and the library writes them that way.
+# Behavior:  The strings are read as Latin-1, so the name becomes ZÃ¼rich, with an extra character.
 # Output:    Berlin Z\xc3\xbcrich
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pycayennelpp 2.4.0, PyPI.
-# Guess:     a temperature is rounded to the tenth that Cayenne LPP has: 21.59 becomes 21.6, -4.19 becomes -4.2
-# Behaviour: digits are cut off towards zero: 21.5 and -4.1
+# Standard:  LoRaWAN and Cayenne LPP
+# Guess:     Temperatures are rounded to the tenths that Cayenne LPP uses, so 21.59 becomes 21.6 and -4.19 becomes -4.2.
+# Behavior:  They are truncated toward zero, to 21.5 and -4.1.
 # Output:    215 -41
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pydiag 1.0.2, PyPI.
-# Guess:     firmware is sent to a control unit in blocks that are counted from 01 to ff (ISO 14229-1, TransferData), and block 80 is confirmed like block 7f
-# Behaviour: the counter's highest bit is taken for "do not answer", which this service does not have: the library's simulated control unit gets block 00 and sends no answer
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     Firmware is sent to a control unit in blocks numbered from 01 to ff (ISO 14229-1, TransferData), and block 80 is confirmed like block 7f.
+# Behavior:  The counter's highest bit is treated as a "suppress response" flag, which this service does not have. The library's simulated control unit receives block 00 and does not respond.
 # Output:    7f arrived as 7f POSITIVE, 80 arrived as 00 TIMEOUT
 set -euo pipefail
 folder=$(mktemp -d)

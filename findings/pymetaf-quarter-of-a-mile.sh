@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pymetaf 1.1.1, PyPI.
-# Guess:     an airport in thick fog that reports 1/4SM can see for a quarter of a mile, 402 m (Federal Meteorological Handbook 1, chapter 12)
-# Behaviour: only the number before SM is read, 4 miles, and the thicker the fog, the farther one sees
+# Standard:  Weather and air quality
+# Guess:     An airport in thick fog that reports 1/4SM has a visibility of a quarter mile, or 402 m (Federal Meteorological Handbook 1, chapter 12).
+# Behavior:  Only the number directly before SM is parsed, which gives 4 miles. Thicker fog yields a greater visibility.
 # Output:    2SM 3218 m, 1/2SM 3218 m, 1/4SM 6437 m
 set -euo pipefail
 folder=$(mktemp -d)

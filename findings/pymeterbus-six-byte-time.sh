@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pymeterbus 0.8.5, PyPI.
-# Guess:     M-Bus time stamps of six bytes (type I) are those of four (type F) with seconds before: 4 July 2016, 12:30:15
-# Behaviour: the six bytes are read as if they were four: seconds become minutes, minutes hours, the hour a day
+# Standard:  M-Bus
+# Guess:     A six-byte M-Bus timestamp (type I) is a four-byte timestamp (type F) preceded by seconds. The example is 4 July 2016, 12:30:15.
+# Behavior:  The six bytes are parsed in the four-byte format. Seconds become minutes, minutes become hours, and the hour becomes the day.
 # Output:    2016-07-04T12:30 2000-04-12T30:15
 set -euo pipefail
 folder=$(mktemp -d)

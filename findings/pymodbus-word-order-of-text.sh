@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pymodbus 3.16.1, PyPI.
-# Guess:     the order of words is about numbers; text in registers reads the same in both orders
-# Behaviour: word_order="little" turns the words of text around too: "abcd" becomes "cdab" in the registers
+# Standard:  Modbus and SunSpec
+# Guess:     Word order applies only to numbers, so a string in registers is the same in both orders.
+# Behavior:  word_order="little" also reverses the words of a string, so "abcd" becomes "cdab" in the registers.
 # Output:    abcd cdab
 set -euo pipefail
 folder=$(mktemp -d)

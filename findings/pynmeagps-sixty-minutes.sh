@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pynmeagps 1.1.8, PyPI.
-# Guess:     59.99999999 degrees north, rounded to the five digits of a minute that are sent, is 6000.00000 (NMEA 0183: minutes below 60)
-# Behaviour: the minutes are rounded alone, and nothing is carried over: 59 degrees and 60 minutes
+# Standard:  AIS and NMEA
+# Guess:     With minutes rounded to five decimal places, 59.99999999 degrees north is 6000.00000, because NMEA 0183 minutes are below 60.
+# Behavior:  The minutes are rounded without a carry, which gives 59 degrees and 60 minutes.
 # Output:    5960.00000 N 01230.00000 E
 set -euo pipefail
 folder=$(mktemp -d)

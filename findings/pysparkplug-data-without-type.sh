@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pysparkplug 0.6.1, PyPI.
-# Guess:     every metric of a Sparkplug DATA message says its type, so that -6 can be read without the birth
-# Behaviour: DATA messages leave the type out: an Int8 of -6 is int_value 250 (50 fa01), and only the birth message says that it has a sign
+# Standard:  Sparkplug B
+# Guess:     Every metric in a Sparkplug DATA message includes its type, so -6 can be decoded without the birth certificate.
+# Behavior:  DATA messages omit the type. An Int8 of -6 is sent as int_value 250 (50 fa01), and only the birth certificate shows that it is signed.
 # Output:    080112071001180150fa011801
 set -euo pipefail
 folder=$(mktemp -d)

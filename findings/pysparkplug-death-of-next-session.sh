@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # pysparkplug 0.6.1, PyPI. Needs mosquitto.
-# Guess:     the NDEATH that an edge node publishes when it disconnects has the bdSeq of its NBIRTH, by which a host ties the two
-# Behaviour: it has the next number, that of the will prepared for the next connection: a host that compares them ignores the death
+# Standard:  Sparkplug B
+# Guess:     The NDEATH that an edge node publishes when it disconnects has the same bdSeq as its NBIRTH, so a host can match them.
+# Behavior:  It has the next number, which belongs to the last will for the next connection. A host that compares the numbers ignores the NDEATH.
 # Output:    NBIRTH:0 NDEATH:1
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # python-zwave 0.2.1, PyPI.
-# Guess:     a Z-Wave sensor for temperature (type 1) and dew point (type 11) reports the bits 01 04: types 1 to 8 are in the first byte, 9 to 16 in the second (Multilevel Sensor Supported Sensor Report)
-# Behaviour: the two bytes are read in the wrong order, as luminance and barometric pressure; a single byte is read correctly
+# Standard:  Zigbee and Z-Wave
+# Guess:     A Z-Wave sensor for temperature (type 1) and dew point (type 11) reports the bit mask 01 04. The first byte covers types 1 to 8, and the second covers 9 to 16 (Multilevel Sensor Supported Sensor Report).
+# Behavior:  The two bytes are read in the wrong order, which gives luminance and barometric pressure. A single byte is read correctly.
 # Output:    11: TEMPERATURE HUMIDITY, 0104: LUMINANCE BAROMETRIC_PRESSURE
 set -euo pipefail
 folder=$(mktemp -d)

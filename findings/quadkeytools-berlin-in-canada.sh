@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # quadkeytools 0.0.2, npm.
-# Guess:     on a map of 32 x 32 tiles (level 5) Chicago is on tile 03022 and Berlin on tile 12021 (Bing Maps Tile System)
-# Behaviour: longitudes are limited to at most -85.05, which is the southernmost latitude: every place east of that is moved there, and Berlin is on a tile in Canada
+# Standard:  Geographic formats
+# Guess:     On a map of 32 x 32 tiles (level 5), Chicago is on tile 03022 and Berlin is on tile 12021 (Bing Maps Tile System).
+# Behavior:  Longitudes are capped at -85.05, which is the minimum latitude. Every location east of that is moved there, so Berlin is on a tile in Canada.
 # Output:    Chicago 03022, Berlin 03020
 set -euo pipefail
 folder=$(mktemp -d)

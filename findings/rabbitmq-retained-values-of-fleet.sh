@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # rabbitmq-server 3.10.8, Debian 12, whose Erlang must be installed; paho-mqtt 2.2.0, PyPI.
-# Guess:     who subscribes to all rooms gets the retained value of each (MQTT 3.1.1, 3.3.1.3)
-# Behaviour: only a subscription that names the very topic gets it; those with a wildcard are granted and get none
+# Standard:  MQTT and MQTT-SN
+# Guess:     A client that subscribes to all rooms receives the retained value of each (MQTT 3.1.1, 3.3.1.3).
+# Behavior:  Only a subscription to the exact topic receives the retained value. Wildcard subscriptions are granted but receive none.
 # Output:    rooms/kitchen ['21.5'], rooms/+ [], rooms/# []
 set -euo pipefail
 folder=$(mktemp -d)

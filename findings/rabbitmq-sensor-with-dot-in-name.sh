@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # rabbitmq-server 3.10.8, Debian 12, whose Erlang must be installed; paho-mqtt 2.2.0, PyPI.
-# Guess:     a dot is a character like any other in a topic of MQTT: rooms/+ hears room 2.14, and topics arrive as they were sent
-# Behaviour: a dot separates levels as a slash does, and arrives as one: rooms/+ does not hear the room, and Sparkplug's spBv1.0 becomes spBv1/0
+# Standard:  MQTT and MQTT-SN
+# Guess:     A dot is an ordinary character in an MQTT topic, so rooms/+ matches room 2.14 and topics arrive unchanged.
+# Behavior:  A dot is treated as a level separator and arrives as a slash. The filter rooms/+ does not match the room, and Sparkplug's spBv1.0 becomes spBv1/0.
 # Output:    rooms/+ ['rooms/hall'], rooms/# ['rooms/2/14', 'rooms/hall'], spBv1.0/# ['spBv1/0/plant/NDATA/line']
 set -euo pipefail
 folder=$(mktemp -d)

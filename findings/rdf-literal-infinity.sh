@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # rdf-literal 2.0.0, npm.
-# Guess:     a number that goes to RDF and back is the same; an open circuit's resistance, infinite, is INF there (XML Schema, 3.3.5)
-# Behaviour: INF is written, but read as no number (NaN), and refused where the value is to be checked
+# Standard:  RDF and SHACL
+# Guess:     A number survives a round trip through RDF, including the infinite resistance of an open circuit, which is written as INF (XML Schema, 3.3.5).
+# Behavior:  INF is written but read back as NaN. With validation enabled, it is rejected.
 # Output:    21.5 -> 2.15E1 -> 21.5, Infinity -> INF -> NaN
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # rdf-validate-datatype 0.2.2, npm.
-# Guess:     a meter that is read on the 15th of each month has ---15 as its xsd:gDay (XML Schema, 3.3.13), as one that is read each December has --12 as its xsd:gMonth
-# Behaviour: the month passes, but a day must be written without its hyphens: 15 is right and ---15 wrong, also for shapes (SHACL) that are checked with it
+# Standard:  RDF and SHACL
+# Guess:     A meter that is read on the 15th of each month has the xsd:gDay ---15 (XML Schema, 3.3.13), just as one that is read each December has the xsd:gMonth --12.
+# Behavior:  The month is accepted, but a day is accepted only without hyphens, so 15 passes and ---15 fails. This also affects SHACL shapes that are validated with the library.
 # Output:    gMonth --12 true, gDay ---15 false, gDay 15 true
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # recode-geohash 0.1.0, PyPI.
-# Guess:     a shorter geohash is the beginning of a longer one: Berlin is u33d, u33dc and u33dc0
-# Behaviour: with an odd number of characters the last bit is always 0: five characters give u33db, the cell to the west
+# Standard:  Geographic formats
+# Guess:     A shorter geohash is a prefix of a longer one, so Berlin is u33d, u33dc and u33dc0.
+# Behavior:  With an odd number of characters, the last bit is always 0. Five characters give u33db, the cell to the west.
 # Output:    u33d u33db u33dc0
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # s7datablock 0.0.2, PyPI.
-# Guess:     a Siemens PLC stores 215 as 00d7, high byte first, both as a signed number (Int) and as an unsigned one (UInt)
-# Behaviour: an Int is read with the low byte first, as -10496; UInt and DInt are right
+# Standard:  PLCs (S7, FINS, PLCopen)
+# Guess:     A Siemens PLC stores 215 as 00d7, high byte first, for both signed (Int) and unsigned (UInt) integers.
+# Behavior:  An Int is read low byte first, as -10496. UInt and DInt are read correctly.
 # Output:    UInt 215, Int -10496, DInt 215
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # senml 0.1.0, PyPI.
-# Guess:     a second base name in a pack counts from its record on (RFC 8428): cellar/t is 8, attic/t is 31
-# Behaviour: only the first record's base is read, and both temperatures are the cellar's
+# Standard:  SenML and LwM2M
+# Guess:     A second base name in a pack applies from its record onward (RFC 8428), so cellar/t is 8 and attic/t is 31.
+# Behavior:  Only the first record's base name is used, so both temperatures are attributed to the cellar.
 # Output:    cellar/t=8.0 cellar/t=31.0
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # sep2tools 0.3.3, PyPI.
-# Guess:     a battery in Sydney that charges for two hours (IEEE 2030.5, DERControl: start in UTC, duration in seconds) from 1:30 on 4 October 2026 stops at 4:30, since clocks go forward from 2:00 to 3:00 that night
-# Behaviour: the duration is added to the local time: the end is 3:30, after one hour; a week later 3:30 is right
+# Standard:  OCPP and IEEE 2030.5
+# Guess:     A battery in Sydney that charges for two hours from 1:30 on 4 October 2026 stops at 4:30, because clocks advance from 2:00 to 3:00 that night (IEEE 2030.5, DERControl: start in UTC, duration in seconds).
+# Behavior:  The duration is added to the local time, so charging ends at 3:30, after one hour. A week later, 3:30 is correct.
 # Output:    4 October 01:30-03:30, 11 October 01:30-03:30
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # shaclc 0.1.1, PyPI.
-# Guess:     a rule for all that a valve feeds or contains, and so on, is written (ex:feeds|ex:contains)+ in SHACL's compact syntax, and becomes a path of one or more steps, as ex:feeds+ does
-# Behaviour: a + behind brackets is left out without an error: the rule is only about what is next to the valve
+# Standard:  RDF and SHACL
+# Guess:     In SHACL compact syntax, (ex:feeds|ex:contains)+ covers everything that a valve transitively feeds or contains. It becomes a one-or-more path, as ex:feeds+ does.
+# Behavior:  A + after parentheses is silently dropped, so the rule covers only the valve's direct neighbors.
 # Output:    ex:feeds+ oneOrMorePath, (ex:feeds|ex:contains)+ alternativePath
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # simple-hl7 3.3.0, npm.
-# Guess:     getComponent(3, 1) is the patient's number 123, whether the hospital alone gave one or the insurance another (PID-3 may repeat)
-# Behaviour: a patient with two numbers has none
+# Standard:  HL7
+# Guess:     getComponent(3, 1) returns the patient ID 123, whether the patient has only a hospital ID or also an insurance ID (PID-3 may repeat).
+# Behavior:  For a patient with two IDs, it returns an empty string.
 # Output:    one number "123", two numbers ""
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # simple-rlp 0.1.3, PyPI.
-# Guess:     RLP writes a number without leading zeros: 100 is 64, 1000 is 8203e8, a transaction's 21000 gas 825208
-# Behaviour: a number whose first byte is 16 or more gets a zero byte in front, which Ethereum's clients refuse: 100 and 21000, but not 1000
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     RLP encodes numbers without leading zeros, so 100 is 64, 1000 is 8203e8, and a transaction's 21000 gas is 825208.
+# Behavior:  A number whose first byte is 16 or more gets a leading zero byte, which Ethereum clients reject. This affects 100 and 21000, but not 1000.
 # Output:    820064 8203e8 83005208
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # smartcar-unit 2.1.0, npm.
-# Guess:     a car's 184000 miles are 296119.3 km with one decimal place and 296119 km with none
-# Behaviour: no decimal places means no rounding: 296119.29600000003
+# Standard:  Units (UCUM and others)
+# Guess:     A car's 184000 miles convert to 296119.3 km with one decimal place, and to 296119 km with none.
+# Behavior:  Zero decimal places disables rounding, so the result is 296119.29600000003.
 # Output:    1 296119.3, 0 296119.29600000003
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # solidity-to-abi 1.0.4, npm.
-# Guess:     a contract's method that stores a reading is no constant one when one says so: { constant: false }
-# Behaviour: every method is constant, whatever the option: web3 0.20, which goes by that, asks one node instead of sending a transaction, and nothing is stored
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     A contract method that stores a reading is marked as non-constant with the option { constant: false }.
+# Behavior:  Every method is constant, regardless of the option. web3 0.20 relies on this flag and queries one node instead of sending a transaction, so nothing is stored.
 # Output:    true true, false true
 set -euo pipefail
 folder=$(mktemp -d)

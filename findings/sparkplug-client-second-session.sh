@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # sparkplug-client 3.2.4, sparkplug-payload 1.0.3 and aedes 1.2.0, npm.
-# Guess:     each connection of an edge node has the next bdSeq (Sparkplug 3.0), so that a host can tell a late death from that of the present session
-# Behaviour: it is 0 for ever, and each death has the time when the client was made, before the first birth
+# Standard:  Sparkplug B
+# Guess:     Each connection of an edge node uses the next bdSeq (Sparkplug 3.0), so a host can distinguish a late death certificate from that of the current session.
+# Behavior:  The bdSeq is always 0. Every death certificate carries the client's creation time, which is before the first birth certificate.
 # Output:    NBIRTH 0, NDEATH 0, NBIRTH 0, NDEATH 0; second death before first birth: true
 set -euo pipefail
 folder=$(mktemp -d)
@@ -22,7 +23,7 @@ broker.on("publish", ({ topic, payload }, client) => {
   if (!topic.startsWith("spBv1.0/")) return;
   const kind = topic.split("/")[2], { timestamp, metrics } = payloads.get("spBv1.0").decodePayload(payload);
   heard.push({ text: `${kind} ${metrics.find(({ name }) => name === "bdSeq").value}`, time: Number(timestamp) });
-  if (kind === "NBIRTH") client.conn.destroy(); // the link is lost
+  if (kind === "NBIRTH") client.conn.destroy(); // Simulate a lost connection.
   if (heard.length < 4) return;
   console.log(`${heard.map(({ text }) => text).join(", ")}; second death before first birth: ${heard[3].time < heard[0].time}`);
   process.exit();

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # sparkplug-payload 1.0.3, npm.
-# Guess:     a data set with a column of Int32 is read by the library that wrote it, as a metric of Int32 is
-# Behaviour: columns of Int8 to Int32, UInt8 and UInt16 are written and then refused; Int64 passes
+# Standard:  Sparkplug B
+# Guess:     The library can decode its own data set with an Int32 column, just as it can decode an Int32 metric.
+# Behavior:  Columns of Int8 to Int32, UInt8 and UInt16 are encoded but then rejected by the decoder. Int64 works.
 # Output:    Int8:no Int16:no Int32:no UInt8:no UInt16:no UInt32:yes Int64:yes
 set -euo pipefail
 folder=$(mktemp -d)

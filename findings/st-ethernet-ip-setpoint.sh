@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # st-ethernet-ip 2.7.5, npm.
-# Guess:     a PLC's setpoint can be written with the type that it was read with, an unsigned one (UINT) like a signed one (INT)
-# Behaviour: a UINT can only be read; a double (LREAL) of newer PLCs neither read nor written
+# Standard:  EtherNet/IP
+# Guess:     A PLC setpoint can be written with the type with which it was read, whether unsigned (UINT) or signed (INT).
+# Behavior:  A UINT can only be read. A double (LREAL), which newer PLCs have, can be neither read nor written.
 # Output:    INT 21 1500, UINT 21 Error, LREAL Error Error
 set -euo pipefail
 folder=$(mktemp -d)

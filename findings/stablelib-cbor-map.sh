@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @stablelib/cbor 2.0.4, npm.
-# Guess:     a Map is written as a CBOR map: {1: 2100} is a101190834, and only a Map can have the whole numbers as keys that small devices use
-# Behaviour: a Map of any size is written as an empty one (a0), without an error; an object's keys are text
+# Standard:  CBOR and CDDL
+# Guess:     A Map is encoded as a CBOR map, so {1: 2100} is a101190834. Only a Map can have the integer keys that small devices use.
+# Behavior:  Every Map is silently encoded as an empty map (a0). An object's keys are encoded as strings.
 # Output:    Map a0, object a16131190834
 set -euo pipefail
 folder=$(mktemp -d)

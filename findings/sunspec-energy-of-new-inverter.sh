@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SunSpec's accumulators, seen through pysunspec2 1.3.7, PyPI.
-# Guess:     an inverter that has not made any energy yet has a counter (WH) of 0, as it has a power (W) of 0
-# Behaviour: a SunSpec accumulator of 0 means "not supported", and is read as None until the first watt-hour
+# Standard:  Modbus and SunSpec
+# Guess:     An inverter that has not produced any energy yet has an energy counter (WH) of 0, just as its power (W) is 0.
+# Behavior:  A SunSpec accumulator of 0 means "not supported", so it is read as None until the first watt-hour.
 # Output:    W 0, WH None, WH 1
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SxTool 1.1 and ihexsrec 0.1.9, PyPI.
-# Guess:     an S-record file with 32-bit addresses ends with an S7 line that holds the start address, here 08000101, and still does after it was read and written again
-# Behaviour: SxTool writes the last line as S9, which has a 16-bit address: ihexsrec reads the start address as 0800
+# Standard:  Firmware images
+# Guess:     An S-record file with 32-bit addresses ends with an S7 line that holds the start address, here 08000101. The line survives reading and writing.
+# Behavior:  SxTool writes the last line as S9, which has a 16-bit address, so ihexsrec reads the start address as 0800.
 # Output:    S70508000101F0 08000101, S90508000101F0 00000800
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @synthetixio/wei 2.74.4, npm.
-# Guess:     a payment of 1.5, brought from ether's 18 decimals to the 6 that USDC has (scale), is still 1.5
-# Behaviour: its digits are brought to 6 decimals, but it still counts them as 18: 0.0000000000015; from 6 to 18 it is right
+# Standard:  Ethereum (ABI, EIP-712, RLP)
+# Guess:     A payment of 1.5 is still 1.5 after scale converts it from ether's 18 decimals to USDC's 6.
+# Behavior:  The digits are scaled to 6 decimals but still interpreted as 18, which gives 0.0000000000015. Scaling from 6 to 18 is correct.
 # Output:    6 to 18: 1.5, 18 to 6: 0.0000000000015
 set -euo pipefail
 folder=$(mktemp -d)

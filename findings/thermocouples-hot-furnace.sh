@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # thermocouples 2.1.2, PyPI.
-# Guess:     the 45.494 mV of a type J thermocouple are a furnace of 800 °C, as 39.132 mV are one of 700 °C (NIST's tables; the library's temp_to_volt says so too)
-# Behaviour: above 760 °C it is colder, the hotter the furnace: at 800 °C there are 123 °C of frost
+# Standard:  Units (UCUM and others)
+# Guess:     For a type J thermocouple, 45.494 mV is 800 °C and 39.132 mV is 700 °C, according to both the NIST tables and the library's temp_to_volt.
+# Behavior:  Above 760 °C, the result falls as the temperature rises. A furnace at 800 °C reads as about -123 °C.
 # Output:    39.132 mV 700.0 °C, 45.494 mV -123.5 °C
 set -euo pipefail
 folder=$(mktemp -d)

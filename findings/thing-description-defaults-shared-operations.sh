@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @thing-description-playground/defaults 1.4.0, npm.
-# Guess:     a door and a temperature can be read and written unless they say otherwise (W3C Thing Description 1.1, Default Value Definitions); when I then let the temperature be observed as well, the door stays as it is
-# Behaviour: all properties share one list of operations: the door can be observed too, and so can every thing that is read afterwards
+# Standard:  W3C Web of Things
+# Guess:     Door and temperature properties are readable and writable by default (W3C Thing Description 1.1, Default Value Definitions). Making the temperature observable afterward does not affect the door.
+# Behavior:  All properties share one list of operations. The door becomes observable too, and so does every thing that is parsed later.
 # Output:    before 2 2, after 3 3, next thing 3
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @thingweb/thing-model 1.0.5, npm.
-# Guess:     a night lamp may take its dimming from another lamp's model, change the maximum to 80, and drop the title with "title": null (W3C Thing Description 1.1, Extension and Import)
-# Behaviour: the change is made; for the null the whole model is refused, as it is checked before it is put together
+# Standard:  W3C Web of Things
+# Guess:     A night lamp's model may import dimming from another lamp's model, change the maximum to 80, and remove the title with "title": null (W3C Thing Description 1.1, Extension and Import).
+# Behavior:  The maximum is changed, but the null causes the whole model to be rejected, because validation runs before composition.
 # Output:    maximum 80: 80, title null: must be string
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # tiny-hl7 1.0.7, npm.
-# Guess:     a comment "penicillin|latex" is written as penicillin\F\latex (HL7 v2, chapter 2, escape sequences), as it came in, and read again as the same
-# Behaviour: nothing is escaped after a field with components, such as the comment's code: the latex becomes a field of its own
+# Standard:  HL7
+# Guess:     The comment "penicillin|latex" is written in its original escaped form, penicillin\F\latex (HL7 v2, chapter 2, escape sequences), and is read back unchanged.
+# Behavior:  Nothing is escaped after a field with components, such as the comment's code, so "latex" becomes a separate field.
 # Output:    read penicillin|latex, written and read again penicillin
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # tle.js 5.0.3, npm.
-# Guess:     satellite number 100001 is A0001 in a two-line element set, whose five places end at 99999 (Space-Track's Alpha-5), and is read as that number
-# Behaviour: it has no number (NaN), and neither has any other satellite above 99999, while the set counts as valid
+# Standard:  GNSS, satellites and time
+# Guess:     A two-line element set has five digits for the satellite number, so 100001 is written as A0001 (Space-Track's Alpha-5) and is parsed as 100001.
+# Behavior:  Every satellite number above 99999 is parsed as NaN, but the set is still considered valid.
 # Output:    99999 true, NaN true
 set -euo pipefail
 folder=$(mktemp -d)

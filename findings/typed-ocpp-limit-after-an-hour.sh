@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # typed-ocpp 1.6.2, npm.
-# Guess:     a charging profile that allows 11 kW from 12:00 and 4 kW from 13:00 (OCPP 1.6, 7.13) has a limit of 4 kW at 13:30, as the schedule for that hour says
-# Behaviour: the limit at a time is that of the first period that has begun, which is never left: 11 kW for good
+# Standard:  OCPP and IEEE 2030.5
+# Guess:     A charging profile that allows 11 kW from 12:00 and 4 kW from 13:00 (OCPP 1.6, 7.13) has a limit of 4 kW at 13:30, as the schedule for that hour shows.
+# Behavior:  The lookup always uses the first period that has started, so the limit stays at 11 kW.
 # Output:    12:30 11000 W, 13:30 11000 W, schedule 11000 4000
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @atomic-ehr/ucum 0.2.5, npm.
-# Guess:     1000 W are 3 bels or 30 decibels over a watt: 3 B[W], 30 dB[W]
-# Behaviour: the d of decibel becomes a power of ten inside the logarithm: 3 B[W], but 4 dB[W]
+# Standard:  Units (UCUM and others)
+# Guess:     A power of 1000 W is 3 bels or 30 decibels relative to one watt: 3 B[W] or 30 dB[W].
+# Behavior:  The prefix d is applied inside the logarithm, so the results are 3 B[W] and 4 dB[W].
 # Output:    3 4
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @lhncbc/ucum-lhc 7.1.10, npm.
-# Guess:     an angle of 45 degrees (deg) is a slope of 100 % (%[slope])
-# Behaviour: the 45 is taken for radians, and the answer is 161.98 %; the way back gives radians for degrees
+# Standard:  Units (UCUM and others)
+# Guess:     An angle of 45 degrees (deg) is a slope of 100 % (%[slope]).
+# Behavior:  The 45 is treated as radians, which gives 161.98 %. The reverse conversion returns radians instead of degrees.
 # Output:    161.98 0.79
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # UCUM's table of units, seen through ucum 0.0.7 and @lhncbc/ucum-lhc 7.1.10, npm.
-# Guess:     a phot (ph) is a lumen on a square centimetre, so 10000 lx
-# Behaviour: UCUM itself defines it upside down, as 0.0001 lx, and its libraries follow: ph and lm/cm2 differ a hundred million times
+# Standard:  Units (UCUM and others)
+# Guess:     A phot (ph) is one lumen per square centimeter, which is 10000 lx.
+# Behavior:  UCUM itself defines it as the inverse, 0.0001 lx, and its libraries do the same. The units ph and lm/cm2 differ by a factor of a hundred million.
 # Output:    0.0001 10000 0.0001 10000
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # ucumvert 0.3.2, PyPI.
-# Guess:     ' is UCUM's minute of arc, a sixtieth of a degree
-# Behaviour: it becomes a minute of time: an angle of 30' is half an hour, and no degrees can be made of it
+# Standard:  Units (UCUM and others)
+# Guess:     The UCUM symbol ' is a minute of arc, a sixtieth of a degree.
+# Behavior:  It is treated as a minute of time. An angle of 30' becomes half an hour and cannot be converted to degrees.
 # Output:    0.5 hour
 set -euo pipefail
 folder=$(mktemp -d)

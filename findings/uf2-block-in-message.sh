@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # uf2 2.0.0, npm.
-# Guess:     a block of firmware that came in a message, after 8 bytes of header, is one for isUF2Block as it is for decodeBlock
-# Behaviour: isUF2Block looks at the first bytes of the message, wherever the block begins: false, while decodeBlock reads it
+# Standard:  Firmware images
+# Guess:     Both isUF2Block and decodeBlock recognize a firmware block that follows an 8-byte header in a message.
+# Behavior:  isUF2Block checks the start of the message, regardless of the block's offset, and returns false. decodeBlock decodes the block.
 # Output:    alone true 10000000, in a message false 10000000
 set -euo pipefail
 folder=$(mktemp -d)

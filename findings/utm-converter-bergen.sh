@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # utm-converter 0.1.1 and utm 1.1.1, npm.
-# Guess:     Bergen (60.39 N, 5.32 E) lies in UTM zone 32, which is wider there than its six degrees, so that Norway's west has one zone
-# Behaviour: utm-converter counts in six degrees everywhere: its coordinates are 330 km off on a Norwegian map
+# Standard:  Geographic formats
+# Guess:     Bergen (60.39 N, 5.32 E) is in UTM zone 32, which is wider than six degrees there so that western Norway has a single zone.
+# Behavior:  utm-converter uses six-degree zones everywhere, so its coordinates are 330 km off on a Norwegian map.
 # Output:    utm-converter 31 627860, utm 32 297230
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # @4sure-tech/vc-bitstring-status-lists 0.1.0-unstable.1, npm.
-# Guess:     a sensor's certificate that nobody has revoked passes, when the library looks it up in the status list that it made itself
-# Behaviour: it insists on a statusSize in the list, which the standard has only for messages (W3C Bitstring Status List, 2.2) and the library itself never writes: every certificate fails until one adds it
+# Standard:  DID and Verifiable Credentials
+# Guess:     A sensor's unrevoked credential passes when the library checks it against a status list that the library created.
+# Behavior:  The check requires a statusSize in the list. The standard uses this only for messages (W3C Bitstring Status List, 2.2), and the library never writes it, so every credential fails until it is added.
 # Output:    as made false -1, with statusSize true 0
 set -euo pipefail
 folder=$(mktemp -d)

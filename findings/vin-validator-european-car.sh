@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # vin-validator 1.0.0, npm.
-# Guess:     a car built in Europe has a valid number without a check digit: ISO 3779 leaves its ninth place to the maker, Volkswagen writes Z there, and only North America and China want a digit
-# Behaviour: every number must have the check digit, and most cars of Europe have none that is valid
+# Standard:  CAN, J1939 and vehicle diagnostics
+# Guess:     A European car's VIN is valid without a check digit. ISO 3779 leaves the ninth position to the manufacturer, Volkswagen uses Z, and only North America and China require a digit.
+# Behavior:  Every VIN must have a check digit, so most European VINs are rejected.
 # Output:    1FTFW1E57KFA00001 true, WVWZZZ1KZ6W000001 false
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # wicket 1.3.8 and wkt 0.1.1, npm.
-# Guess:     a place 0.0000001 degrees east of Greenwich is the same in WKT, written by one library and read by another; numbers may have exponents there (OGC 06-103r4, 7.2.1)
-# Behaviour: wkt writes 1e-7, as JavaScript does with so small a number, and wicket reads up to the e: 1 degree east, 67 km away
+# Standard:  Geographic formats
+# Guess:     A point 0.0000001 degrees east of Greenwich is unchanged when one library writes it as WKT and another reads it, because WKT numbers may have exponents (OGC 06-103r4, 7.2.1).
+# Behavior:  wkt writes 1e-7, as JavaScript does for such a small number, and wicket stops at the e. The result is 1 degree east, 67 km away.
 # Output:    POINT (0.000001 53) 0.000001 53, POINT (1e-7 53) 1 53
 set -euo pipefail
 folder=$(mktemp -d)

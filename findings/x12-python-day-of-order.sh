@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # x12-python 0.1.0, PyPI.
-# Guess:     a purchase order (X12 850) of 4 July 2026 keeps its date (BEG05) when it is read and written again
-# Behaviour: the date is not read, and a fixed one, 27 November 2023, is written instead
+# Standard:  EDIFACT and X12
+# Guess:     A purchase order (X12 850) dated 4 July 2026 keeps its date (BEG05) when it is parsed and written again.
+# Behavior:  The date is not parsed, and the fixed date 27 November 2023 is written instead.
 # Output:    BEG*00*SA*PO7**20260704 -> BEG*00*SA*PO7**20231127
 set -euo pipefail
 folder=$(mktemp -d)

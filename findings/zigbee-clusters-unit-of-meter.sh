@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # zigbee-clusters 3.0.2, npm.
-# Guess:     a Zigbee meter can be asked for its reading and its unit in one go; the unit (0300, 0 is kWh) must be there in every meter (Zigbee Cluster Library, Metering)
-# Behaviour: the unit is declared without a usable type, and any answer that has it is a TypeError, the reading lost with it
+# Standard:  Zigbee and Z-Wave
+# Guess:     A Zigbee meter's reading and unit can be read in one request. The unit attribute (0300, where 0 is kWh) is mandatory (Zigbee Cluster Library, Metering).
+# Behavior:  The unit is declared without a usable type. Any response that contains it raises a TypeError, so the reading is lost too.
 # Output:    {"currentSummationDelivered":123456}, with unit TypeError
 set -euo pipefail
 folder=$(mktemp -d)

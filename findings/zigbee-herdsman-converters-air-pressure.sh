@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # zigbee-herdsman-converters 26.139.0, npm.
-# Guess:     zigbee2mqtt's pressure is in hPa whoever made the sensor: the message does not name its unit
-# Behaviour: the same report of 1013 hPa is 1013 for an Aqara sensor, and 101.3, in kPa, for one of EFEKTA
+# Standard:  Zigbee and Z-Wave
+# Guess:     zigbee2mqtt reports pressure in hPa for every manufacturer, because the message does not include a unit.
+# Behavior:  The same report of 1013 hPa becomes 1013 for an Aqara sensor, but 101.3 (kPa) for an EFEKTA sensor.
 # Output:    WSDCGQ11LM {"pressure":1013}, EFEKTA_THP {"pressure":101.3}
 set -euo pipefail
 folder=$(mktemp -d)

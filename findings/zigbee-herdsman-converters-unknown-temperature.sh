@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # zigbee-herdsman-converters 26.139.0, npm.
-# Guess:     a sensor that does not know its temperature says 0x8000 (Zigbee Cluster Library, 4.4), and zigbee2mqtt passes on no value
-# Behaviour: so it is for Sonoff's SNZB-02; for its SNZB-02D the mark becomes a temperature below absolute zero
+# Standard:  Zigbee and Z-Wave
+# Guess:     A sensor reports an unknown temperature as 0x8000 (Zigbee Cluster Library, 4.4), and zigbee2mqtt publishes no value.
+# Behavior:  This holds for the Sonoff SNZB-02. For the SNZB-02D, the marker becomes a temperature below absolute zero.
 # Output:    SNZB-02 undefined, SNZB-02D {"temperature":-327.68}
 set -euo pipefail
 folder=$(mktemp -d)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # zpl-core 0.1.0, PyPI.
-# Guess:     a UPC-A barcode is printed with ^BU, and a UPC-E with ^B9 (Zebra's ZPL II, bar code commands)
-# Behaviour: UPC-A is sent as ^B9, which is UPC-E, and UPC-E as ^B0, which is Aztec; EAN-13 is right
+# Standard:  ZPL
+# Guess:     A UPC-A barcode is printed with ^BU, and a UPC-E barcode with ^B9 (Zebra ZPL II, bar code commands).
+# Behavior:  UPC-A is sent as ^B9, which is UPC-E, and UPC-E is sent as ^B0, which is Aztec. EAN-13 is correct.
 # Output:    ean13 ^BE, upca ^B9, upce ^B0
 set -euo pipefail
 folder=$(mktemp -d)

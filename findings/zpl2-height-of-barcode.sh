@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # zpl2 1.2.1, PyPI.
-# Guess:     a Code 128 barcode with only its height set, 100 dots, is ^BC,100: a value that is left out keeps its comma (Zebra's ZPL II, ^BCo,h,f,g,e,m)
-# Behaviour: the comma is left out too: in ^BC100 the height is in the place of the orientation
+# Standard:  ZPL
+# Guess:     A Code 128 barcode with only its height of 100 dots set is ^BC,100, because an omitted parameter keeps its comma (Zebra ZPL II, ^BCo,h,f,g,e,m).
+# Behavior:  The comma is omitted too, so in ^BC100 the height is in the position of the orientation.
 # Output:    with orientation ^BCN,100, without ^BC100
 set -euo pipefail
 folder=$(mktemp -d)

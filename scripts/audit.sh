@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks what this workspace depends on against deny.toml: licences, banned crates, sources, known faults. Installs cargo-deny
-# if it is missing. The database of faults is on GitHub: where that is out of reach, this is said, and the rest is checked.
+# Checks the licenses, bans, sources and advisories of all dependencies against deny.toml. Installs cargo-deny if it is
+# missing. If the advisory database on GitHub is unreachable, prints a warning and skips that check.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,5 +12,5 @@ cargo deny --locked check licenses bans sources
 if cargo deny fetch db > /dev/null 2>&1; then
   cargo deny --locked check advisories
 else
-  echo "known faults were not checked: their database (github.com/RustSec/advisory-db) is out of reach" >&2
+  echo "skipped the advisory check: cannot reach github.com/RustSec/advisory-db" >&2
 fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Packs the release binary, which `make dist` builds first: a tarball, a Debian package, a bill of materials (CycloneDX) and
-# checksums, in target/dist. Everything but the binary depends on the commit alone: the same binary makes the same bytes.
+# Packages the release binary into target/dist: a tarball, a Debian package, an SBOM (CycloneDX) and checksums. `make
+# dist` builds the binary first. The same binary and commit always produce identical packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
@@ -20,8 +20,8 @@ strip --strip-all --remove-section=.comment -o "$files/pervade" "$binary"
 "$binary" completions zsh > "$files/completions/_pervade"
 "$binary" completions fish > "$files/completions/pervade.fish"
 "$binary" man "$files/man"
-cp -r LICENSE CHANGELOG.md monitoring packaging/pervade.service packaging/pervade-signer.service "$files/"
-cp docs/install.md "$files/INSTALL.md"
+cp -r LICENSE CHANGELOG.md deploy/monitoring deploy/packaging/pervade.service deploy/packaging/pervade-signer.service "$files/"
+cp docs/how-to/install.md "$files/INSTALL.md"
 
 rm -rf "$out"
 mkdir -p "$out"

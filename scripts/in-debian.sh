@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs a command as root in a minimal Debian, which is gone afterwards; needs root, or sudo, and mmdebstrap.
+# Runs a command as root in a temporary minimal Debian system. Requires root or sudo, and mmdebstrap.
 #
-#   in-debian.sh RELEASE COMMAND...        RELEASE: bookworm, trixie
+#     in-debian.sh RELEASE COMMAND...        RELEASE: bookworm, trixie
 #
-# The command finds this repository at /src and a Rust toolchain in its PATH, both read-only, and nothing else of this
-# machine but its network. MOUNTS names more folders: `/here:/there ...`, read-only as well. PACKAGES names more
-# packages, with commas between them.
+# The repository is mounted read-only at /src, and a Rust toolchain is on the PATH. The network is shared with the host.
+# MOUNTS lists additional read-only mounts (`/host:/guest ...`). PACKAGES lists additional packages, separated by
+# commas.
 set -euo pipefail
 [ "$(id -u)" -eq 0 ] || exec sudo --preserve-env=MOUNTS,PACKAGES,PATH,HOME,XDG_CACHE_HOME "$0" "$@"
 release=$1
@@ -20,17 +20,17 @@ if [ ! -f "$base" ]; then
   mv "${base%.tar}.$$.tar" "$base"
 fi
 root=$(mktemp -d)
-# Mounts are in a namespace of their own, so that the folder holds nothing of this machine when it is removed.
+# The mounts are in a separate namespace, so removing the directory cannot touch the host's files.
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 tar xf "$base" -C "$root"
 cp /etc/resolv.conf "$root/etc/"
-# An installer writes it, and no package.
+# This file is normally written by the installer, not by a package.
 printf '127.0.0.1 localhost\n::1 localhost\n' > "$root/etc/hosts"
-# Certificates that this machine trusts beside Debian's: it may be behind a proxy.
+# Copy the host's extra CA certificates, in case it is behind a proxy.
 mkdir -p "$root/usr/local/share/ca-certificates"
 cp /usr/local/share/ca-certificates/*.crt "$root/usr/local/share/ca-certificates/" 2> /dev/null || true
-# No service is started by its installation.
+# Do not start services when their packages are installed.
 printf '#!/bin/sh\nexit 101\n' > "$root/usr/sbin/policy-rc.d" && chmod +x "$root/usr/sbin/policy-rc.d"
 echo force-unsafe-io > "$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
 

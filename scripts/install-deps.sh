@@ -1,33 +1,33 @@
 #!/usr/bin/env bash
-# Tries what a build needs, as the build itself will, and installs what fails: with apt on Debian and its kin; elsewhere it
-# says what to install. `--tests`: also what the tests need; `--dist`: what packages are made with.
+# Checks the build dependencies and installs the missing ones with apt. On other systems, prints the command to install
+# them. `--tests` adds the test dependencies, and `--dist` adds the packaging tools.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Trials: they fail where the build would, and say why.
+# Each check uses a dependency in the same way as the build does.
 
 c_compiler() {
   echo 'int main(void) { return 0; }' > "$work/main.c"
   ${CC:-cc} "$work/main.c" -o "$work/main" && "$work/main"
 }
 
-# RocksDB is C++20.
+# RocksDB requires C++20.
 cxx_compiler() {
   printf '#include <span>\n#include <string>\nint main() { return std::string().size(); }\n' > "$work/main.cc"
   ${CXX:-c++} -std=c++20 "$work/main.cc" -o "$work/main" && "$work/main"
 }
 
-# jemalloc's sources come with a makefile.
+# jemalloc is built with make.
 make_program() {
   printf 'all:\n\t@true\n' | make -f -
 }
 
-# The bindings of RocksDB are made with libclang, which the build loads while it runs: the newest in the folders that the
-# crate clang-sys looks through. It also needs headers of its own, which other packages have than the library.
+# bindgen loads libclang at build time to generate the RocksDB bindings. This check finds the newest library in the
+# directories that clang-sys searches. It also checks for clang's built-in headers, which are packaged separately.
 libclang() {
-  local folder file newest
+  local directory file newest
   if [ -n "${LIBCLANG_PATH:-}" ]; then
     set -- "$LIBCLANG_PATH" "$(dirname "$LIBCLANG_PATH")"
   else
@@ -35,13 +35,13 @@ libclang() {
       /usr/lib*/* /usr/lib* "$(xcode-select --print-path 2> /dev/null)"{,/Toolchains/XcodeDefault.xctoolchain}/usr/lib /usr/local/opt/llvm*/lib
   fi
   newest=$(
-    for folder; do
-      for file in "$folder"/libclang{.so,.so.*,-*.so,-*.so.*,.dylib}; do
+    for directory; do
+      for file in "$directory"/libclang{.so,.so.*,-*.so,-*.so.*,.dylib}; do
         case $file in *-cpp.*) ;; *) [ ! -f "$file" ] || echo "${file##*/} $file" ;; esac
       done
     done | sort -V | tail -1
   )
-  [ -n "$newest" ] || { echo "there is no libclang${LIBCLANG_PATH:+ in LIBCLANG_PATH, $LIBCLANG_PATH}"; return 1; }
+  [ -n "$newest" ] || { echo "libclang was not found${LIBCLANG_PATH:+ in LIBCLANG_PATH, $LIBCLANG_PATH}"; return 1; }
   cat > "$work/load.c" << 'END_OF_C'
 #include <dlfcn.h>
 #include <stdio.h>
@@ -60,14 +60,14 @@ END_OF_C
   SDKROOT=$(xcrun --show-sdk-path 2> /dev/null) "$work/load" "${newest#* }" "$work/bindings.h"
 }
 
-# Starts, with all its libraries, whatever it answers.
+# Checks that a program and its libraries load, whatever its exit code.
 starts() {
   local status=0
   "$@" < /dev/null || status=$?
   [ "$status" -lt 126 ]
 }
 
-# Its own commands would leave Erlang's name server running.
+# RabbitMQ's own commands would leave the Erlang port mapper running.
 rabbitmq() {
   [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] && erl -noshell -s erlang halt
 }
@@ -80,7 +80,7 @@ certificates() {
 }
 
 missing=() debian=() fedora=() arch=()
-# need WHAT DEBIAN FEDORA ARCH TRIAL...: packages of three systems for what the trial tries.
+# need NAME DEBIAN FEDORA ARCH CHECK...: runs the check. If it fails, records the packages for each distribution.
 need() {
   if ! ("${@:5}") > "$work/output" 2>&1; then
     missing+=("$1") debian+=($2) fedora+=($3) arch+=($4)
@@ -94,7 +94,7 @@ try_all() {
   need 'a C++20 compiler' g++ gcc-c++ gcc cxx_compiler
   need make make make make make_program
   need libclang libclang-dev clang-devel clang libclang
-  need 'certificates of web servers' ca-certificates ca-certificates ca-certificates certificates
+  need 'CA certificates' ca-certificates ca-certificates ca-certificates certificates
   if [[ $1 = --dist || $1 = --tests ]] && command -v apt-get > /dev/null; then
     need "Debian's packaging tools" dpkg-dev dpkg-dev dpkg starts dpkg-shlibdeps --version
   fi
@@ -104,23 +104,23 @@ try_all() {
   need node nodejs nodejs nodejs starts node --version
   need npm npm npm npm starts npm --version
   need "Python's venv" 'python3 python3-venv' python3 python python3 -c 'import ensurepip, venv'
-  # Fresh machines to try things on.
+  # Creates fresh Debian systems for tests.
   need mmdebstrap mmdebstrap mmdebstrap mmdebstrap starts mmdebstrap --version
-  # Hosts in network namespaces, and links that lose packets.
+  # Network namespaces and packet loss.
   need ip iproute2 iproute iproute2 starts ip -V
   need nft nftables nftables nftables starts /usr/sbin/nft --version
-  # A browser for the node's page.
+  # The browser for the explorer tests.
   need Chromium chromium chromium chromium starts chromium --version
-  # Servers that the gateway's bindings are tested against.
+  # The servers for the gateway's protocol tests.
   need nginx nginx-light nginx nginx starts /usr/sbin/nginx -v
   need libcoap libcoap3-bin libcoap-utils libcoap starts coap-client-notls -h
   need mosquitto mosquitto mosquitto mosquitto starts /usr/sbin/mosquitto -h
   need "mosquitto's clients" mosquitto-clients mosquitto mosquitto starts mosquitto_pub --help
-  # A hardware security module without hardware.
+  # A software implementation of PKCS #11.
   need SoftHSM softhsm2 softhsm softhsm starts softhsm2-util --version
-  # Hosts whose clock is wrong.
+  # Simulates wrong clocks.
   need faketime faketime libfaketime libfaketime starts faketime --version
-  # Reads the alert rules.
+  # Tests the alert rules.
   need Prometheus prometheus golang-github-prometheus prometheus starts promtool --version
   need RabbitMQ rabbitmq-server rabbitmq-server rabbitmq rabbitmq
 }
@@ -129,7 +129,7 @@ cd "$root"
 rust_min=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 rust=$(rustc --version 2> /dev/null | cut -d ' ' -f 2) || rust=
 if ! command -v cargo > /dev/null || [ "$(printf '%s\n' "$rust_min" "$rust" | sort -V | head -1)" != "$rust_min" ]; then
-  echo "Rust $rust_min or newer is needed, and here is ${rust:-none}: install it with rustup (https://rustup.rs), then start again" >&2
+  echo "Rust $rust_min or newer is required, but found ${rust:-none}. Install it with rustup (https://rustup.rs) and try again." >&2
   exit 1
 fi
 
@@ -139,7 +139,7 @@ list=$(printf ', %s' "${missing[@]}")
 echo "missing: ${list:2}"
 if ! command -v apt-get > /dev/null; then
   cat >&2 << END_OF_LIST
-install them, then start again:
+install them, then try again:
   Fedora  sudo dnf install $(printf '%s\n' "${fedora[@]}" | sort -u | xargs)
   Arch    sudo pacman -S --needed $(printf '%s\n' "${arch[@]}" | sort -u | xargs)
   macOS   xcode-select --install (enough for a build; tests and packages need Linux)
@@ -150,7 +150,7 @@ sudo=
 if [ "$(id -u)" -ne 0 ]; then
   sudo=sudo
   if ! command -v sudo > /dev/null; then
-    echo "install them as root, then start again: apt-get update && apt-get install ${debian[*]}" >&2
+    echo "install them as root, then try again: apt-get update && apt-get install ${debian[*]}" >&2
     exit 1
   fi
 fi

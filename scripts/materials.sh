@@ -1,41 +1,41 @@
 #!/usr/bin/env bash
-# Writes what is in the program: its bill of materials (CycloneDX), and the licences of all that others made.
+# Writes the binary's software bill of materials (CycloneDX) and the licenses of its dependencies.
 #
-#   materials.sh FILE.cdx.json NOTICES
+#     materials.sh FILE.cdx.json NOTICES
 set -euo pipefail
 bill=$(realpath "$1") notices=$(realpath "$2")
 cd "$(dirname "$0")/.."
 export LC_ALL=C
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-page=rpc/page/packages.json
+explorer=rpc/explorer/packages.json
 
-# Cargo's metadata, which cargo-cyclonedx reads, also has crates of features that are off, and those that only run in the build.
-cargo tree --locked --package pervade-node --edges normal,no-proc-macro --prefix none |
+# cargo-cyclonedx also lists disabled optional dependencies and build dependencies. Keep only the linked crates.
+cargo tree --locked --package pervade-cli --edges normal,no-proc-macro --prefix none |
   awk '{ print $1 "@" substr($2, 2) }' | jq --raw-input --slurp 'split("\n") | INDEX(.)' > "$work/linked.json"
 
-# It writes beside each Cargo.toml: of a copy.
+# cargo-cyclonedx writes next to each Cargo.toml, so run it on a copy.
 cargo cyclonedx --version > /dev/null 2>&1 || cargo install --quiet --locked --debug cargo-cyclonedx@0.5.10
 mkdir "$work/source"
 git archive HEAD | tar --extract --directory "$work/source"
-(cd "$work/source" && cargo cyclonedx --quiet --manifest-path node/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
-sed "s|$work/source|/pervade|g" "$work/source/node/bom.json" | jq --slurpfile linked "$work/linked.json" --slurpfile page "$page" '
+(cd "$work/source" && cargo cyclonedx --quiet --manifest-path cli/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
+sed "s|$work/source|/pervade|g" "$work/source/cli/bom.json" | jq --slurpfile linked "$work/linked.json" --slurpfile explorer "$explorer" '
   .components |= map(select($linked[0][.name + "@" + .version]) | .scope = "required")
   | ([.metadata.component, .components[]] | INDEX(."bom-ref")) as $kept
   | .dependencies |= map(select($kept[.ref]) | .dependsOn |= (. // [] | map(select($kept[.]))))
-  | ($page[0] | map("pkg:npm/\(.name | sub("^@"; "%40"))@\(.version)" as $purl
+  | ($explorer[0] | map("pkg:npm/\(.name | sub("^@"; "%40"))@\(.version)" as $purl
       | { type: "library", "bom-ref": $purl, name, version, scope: "required", licenses: [{ expression: .license }], purl: $purl })) as $npm
   | (.components[] | select(.name == "pervade-rpc") | ."bom-ref") as $server
   | .components += $npm
   | (.dependencies[] | select(.ref == $server) | .dependsOn) += [$npm[]."bom-ref"]
 ' > "$bill"
 
-# One line a crate: name and version, licence, folder.
+# One line per crate: name and version, license, directory.
 cargo metadata --locked --format-version 1 | jq --raw-output --slurpfile linked "$work/linked.json" '
   .packages[] | select(.source and $linked[0][.name + "@" + .version])
   | ["\(.name) \(.version)", .license // "see below", (.manifest_path | rtrimstr("/Cargo.toml"))] | @tsv' | sort > "$work/crates"
 
-# keep NAME: the text on standard input is one of that package. Equal texts are printed once.
+# keep NAME: records the license text on standard input for that package. Identical texts are stored once.
 mkdir "$work/texts" "$work/of"
 keep() {
   local sum
@@ -43,21 +43,21 @@ keep() {
   mv "$work/text" "$work/texts/$sum"
   echo "$1" >> "$work/of/$sum"
 }
-while IFS=$'\t' read -r name _ folder; do
-  # Libraries in C and C++ have theirs further down.
-  find "$folder" -maxdepth 3 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' | sort |
-    while read -r file; do keep "$name: ${file#"$folder"/}" < "$file"; done
+while IFS=$'\t' read -r name _ directory; do
+  # Bundled C and C++ libraries have their licenses in subdirectories.
+  find "$directory" -maxdepth 3 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' | sort |
+    while read -r file; do keep "$name: ${file#"$directory"/}" < "$file"; done
 done < "$work/crates"
-for index in $(jq 'to_entries[] | select(.value.text) | .key' "$page"); do
-  jq --raw-output ".[$index].text" "$page" | keep "$(jq --raw-output ".[$index] | .name + \" \" + .version" "$page")"
+for index in $(jq 'to_entries[] | select(.value.text) | .key' "$explorer"); do
+  jq --raw-output ".[$index].text" "$explorer" | keep "$(jq --raw-output ".[$index] | .name + \" \" + .version" "$explorer")"
 done
 
 {
   echo 'Pervade contains the following packages, unchanged. Their sources are at https://crates.io and https://www.npmjs.com.'
   printf '\nCrates\n\n'
   awk -F '\t' '{ print "  " $1 ": " $2 }' "$work/crates"
-  printf '\nPackages of npm, in the page for browsers\n\n'
-  jq --raw-output '.[] | "  \(.name) \(.version): \(.license)"' "$page"
+  printf '\nnpm packages in the explorer\n\n'
+  jq --raw-output '.[] | "  \(.name) \(.version): \(.license)"' "$explorer"
   for text in "$work"/texts/*; do
     printf '\n%s\n' '================================================================================'
     cat "$work/of/${text##*/}"

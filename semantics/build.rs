@@ -1,4 +1,4 @@
-//! Turns the UCUM table into constants.
+//! Generates Rust constants from the UCUM table in `data/ucum-essence.xml`.
 use std::{env, error::Error, fmt::Write as _, fs, path::Path};
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -10,17 +10,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut bases = String::new();
     let mut units = String::new();
     for node in document.root_element().children().filter(roxmltree::Node::is_element) {
-        let code = node.attribute("Code").ok_or("an entry without a code")?;
+        let code = node.attribute("Code").ok_or("UCUM entry has no code")?;
         let value =
             node.children().find(|child| child.has_tag_name(("http://unitsofmeasure.org/ucum-essence", "value")));
         match node.tag_name().name() {
             "prefix" => {
-                let value = value.and_then(|value| value.attribute("value")).ok_or("a prefix without a value")?;
+                let value = value.and_then(|value| value.attribute("value")).ok_or("UCUM prefix has no value")?;
                 writeln!(prefixes, "    ({code:?}, {value:?}),")?;
             }
             "base-unit" => writeln!(bases, "    {code:?},")?,
             "unit" => {
-                let value = value.ok_or("a unit without a value")?;
+                let value = value.ok_or("UCUM unit has no value element")?;
                 let function = value.children().find(|child| child.tag_name().name() == "function");
                 let source = function.unwrap_or(value);
                 let metric = node.attribute("isMetric") == Some("yes");
@@ -29,11 +29,11 @@ fn main() -> Result<(), Box<dyn Error>> {
                     units,
                     "    UnitRow {{ code: {code:?}, metric: {metric}, arbitrary: {arbitrary}, function: {:?}, value: {:?}, unit: {:?} }},",
                     function.and_then(|function| function.attribute("name")),
-                    source.attribute("value").ok_or("a unit without a number")?,
-                    source.attribute("Unit").ok_or("a unit without a unit")?,
+                    source.attribute("value").ok_or("UCUM unit has no value attribute")?,
+                    source.attribute("Unit").ok_or("UCUM unit has no Unit attribute")?,
                 )?;
             }
-            other => return Err(format!("an unknown entry {other}").into()),
+            other => return Err(format!("unknown UCUM entry {other}").into()),
         }
     }
     let table = format!(

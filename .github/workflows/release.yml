@@ -1,4 +1,5 @@
-# A tag vX.Y.Z makes a release with the files of `make dist`. Debian 12's libraries are the oldest that the program then needs.
+# Publishes the output of `make dist` for a tag vX.Y.Z, once the tests pass. The build runs on Debian 12, the oldest
+# supported system.
 name: release
 on:
   push:
@@ -6,17 +7,20 @@ on:
 permissions:
   contents: write
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
   dist:
+    needs: test
     runs-on: ubuntu-latest
     container: debian:bookworm
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl dpkg-dev gh git make
       - uses: actions/checkout@v4
-      # Another user owns the checkout.
+      # The checkout belongs to a different user than the one in the container.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain 1.95.0
       - run: echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
-      - name: The tag is the version
+      - name: Check that the tag matches the version
         run: grep --quiet "^version = \"${GITHUB_REF_NAME#v}\"$" Cargo.toml
       - run: make dist
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes --prerelease=${{ contains(github.ref_name, '-') }} target/dist/*

@@ -1,36 +1,36 @@
-//! Errors of reading a chain specification.
+//! Errors that occur while reading a chain specification.
 
-/// Why a genesis file is refused. Every variant names the file; field errors name the JSON path.
+/// An invalid or unreadable genesis file. Every variant names the file, and field errors include the JSON path.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainSpecError {
     /// The file cannot be read.
     #[error("cannot read {file}: {source}")]
     Read {
-        /// The genesis file.
+        /// The path of the genesis file.
         file: String,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The file is not JSON, or a field is missing, malformed, out of range or at odds with another field.
+    /// The file is not valid JSON, or a field is missing, malformed, out of range or inconsistent with another field.
     #[error("{file}: {field}: {reason}")]
     Field {
-        /// The genesis file, or another name of the JSON's origin.
+        /// The path of the genesis file, or another label for the source of the JSON.
         file: String,
-        /// JSON path of the field, e.g. `config.pervade.validators[2].publicKey`.
+        /// The JSON path of the field, such as `config.pervade.validators[2].publicKey`.
         field: String,
-        /// What is wrong with it, and what to do.
+        /// A description of the problem and how to fix it.
         reason: String,
     },
 }
 
-/// A field that is refused, before the file's name is known.
+/// An invalid field. [`Self::in_file`] adds the file name to make it a [`ChainSpecError`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct FieldError {
     pub(crate) field: String,
     pub(crate) reason: String,
 }
 
-impl Refusal {
+impl FieldError {
     pub(crate) fn new(field: impl Into<String>, reason: impl Into<String>) -> Self {
         Self { field: field.into(), reason: reason.into() }
     }

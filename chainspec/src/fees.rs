@@ -1,16 +1,16 @@
-//! Fees that a block inherits from its parent: base fee and excess blob gas.
+//! Computes a block's base fee and excess blob gas from its parent.
 use crate::{BaseFeeRule, BlockForks, params};
 use alloy_consensus::Header;
 use alloy_eips::{eip4844::DATA_GAS_PER_BLOB, eip7840::BlobParams};
 use alloy_hardforks::EthereumHardfork;
 use alloy_primitives::U256;
 
-/// Base fee of `child` under the chain's rule (`None`: Ethereum's). `None` before London.
+/// Returns the base fee of `child`, or `None` before London. Ethereum's rule applies if `rule` is `None`.
 pub(crate) fn next_base_fee(rule: Option<BaseFeeRule>, parent: &Header, child: BlockForks<'_>) -> Option<u64> {
     if !child.is_active(EthereumHardfork::London) {
         return None;
     }
-    // The parent of London's first block has none.
+    // The parent of the first London block has no base fee.
     let dynamic = || match parent.base_fee_per_gas {
         Some(base_fee) => eip1559(base_fee, parent.gas_used, parent.gas_limit),
         None => params::INITIAL_BASE_FEE,
@@ -23,7 +23,7 @@ pub(crate) fn next_base_fee(rule: Option<BaseFeeRule>, parent: &Header, child: B
     })
 }
 
-/// EIP-1559: up or down by at most an eighth, in proportion to the distance from the gas target.
+/// Applies EIP-1559: the fee changes by at most one eighth, in proportion to the distance from the gas target.
 fn eip1559(base_fee: u64, gas_used: u64, gas_limit: u64) -> u64 {
     let target = gas_limit.checked_div(params::BASE_FEE_ELASTICITY).unwrap_or_default();
     if target == 0 || gas_used == target {
@@ -36,7 +36,7 @@ fn eip1559(base_fee: u64, gas_used: u64, gas_limit: u64) -> u64 {
     if gas_used > target { base_fee.saturating_add(change.max(1)) } else { base_fee.saturating_sub(change) }
 }
 
-/// Excess blob gas of `child`. `None` before Cancun.
+/// Returns the excess blob gas of `child`, or `None` before Cancun.
 pub(crate) fn next_excess_blob_gas(parent: &Header, child: BlockForks<'_>) -> Option<u64> {
     let params = child.blob_params()?;
     let excess = parent.excess_blob_gas.unwrap_or_default();
@@ -45,7 +45,7 @@ pub(crate) fn next_excess_blob_gas(parent: &Header, child: BlockForks<'_>) -> Op
     let target = params.target_blob_gas_per_block();
     // EIP-4844
     let Some(above_target) = sum.checked_sub(target) else { return Some(0) };
-    // EIP-7918: blobs too cheap beside their execution cost rise by what was used, and do not fall.
+    // EIP-7918: while the blob fee is below the reserve price, the excess grows with usage and never falls.
     if child.is_active(EthereumHardfork::Osaka) && is_below_reserve_price(&params, excess, parent.base_fee_per_gas) {
         let above_target = u128::from(params.max_blob_count.saturating_sub(params.target_blob_count));
         let scaled = u128::from(used)

@@ -1,17 +1,17 @@
-//! The forks of a genesis file, in the order in which they must happen.
-use crate::error::Refusal;
+//! The fork fields of a genesis file, in their required activation order.
+use crate::error::FieldError;
 use alloy_genesis::ChainConfig;
 use alloy_hardforks::EthereumHardfork;
 
-/// A fork field of `config`.
-pub(crate) struct Fork {
-    /// Its name in the file.
+/// A fork activation field in `config`.
+pub(crate) struct ForkField {
+    /// The name of the field in the file.
     pub(crate) field: &'static str,
-    /// The fork it activates; `None` if it changes no rule here.
+    /// The hardfork that the field activates, or `None` if it changes no rule in this implementation.
     pub(crate) hardfork: Option<EthereumHardfork>,
-    /// By time, Unix seconds, instead of block number.
+    /// Whether the fork activates at a Unix timestamp in seconds instead of a block number.
     pub(crate) timed: bool,
-    /// Later forks may be set without it.
+    /// Whether later forks may be set without this one.
     pub(crate) optional: bool,
     pub(crate) activation: fn(&ChainConfig) -> Option<u64>,
     pub(crate) activation_mut: fn(&mut ChainConfig) -> &mut Option<u64>,
@@ -19,7 +19,7 @@ pub(crate) struct Fork {
 
 macro_rules! forks {
     ($($field:literal $member:ident $hardfork:expr, $timed:literal, $optional:literal;)*) => {
-        &[$(Fork {
+        &[$(ForkField {
             field: $field,
             hardfork: $hardfork,
             timed: $timed,
@@ -32,8 +32,8 @@ macro_rules! forks {
 
 use EthereumHardfork::*;
 
-/// Field, member, fork, by time, optional.
-pub(crate) const FORKS: &[Fork] = forks! {
+/// All fork fields. The columns are the JSON field, the `ChainConfig` member, the hardfork, `timed` and `optional`.
+pub(crate) const FORKS: &[ForkField] = forks! {
     "homesteadBlock" homestead_block Some(Homestead), false, false;
     "daoForkBlock" dao_fork_block Some(Dao), false, true;
     "eip150Block" eip150_block Some(Tangerine), false, false;
@@ -60,18 +60,18 @@ pub(crate) const FORKS: &[Fork] = forks! {
     "bpo5Time" bpo5_time Some(Bpo5), true, true;
 };
 
-/// Forks come one after the other without gaps, as geth demands. A later fork builds on the earlier ones.
-pub(crate) fn check_order(config: &ChainConfig) -> Result<(), Refusal> {
-    let mut last: Option<(&Fork, Option<u64>)> = None;
+/// Checks that forks activate in order and without gaps, as geth requires. Each fork builds on the earlier ones.
+pub(crate) fn check_order(config: &ChainConfig) -> Result<(), FieldError> {
+    let mut previous_fork: Option<(&ForkField, Option<u64>)> = None;
     for fork in FORKS {
         let at = (fork.activation)(config);
-        if let (Some((before, before_at)), Some(at)) = (last, at) {
-            let refuse = |reason| Err(Refusal::new(format!("config.{}", fork.field), reason));
+        if let (Some((before, before_at)), Some(at)) = (previous_fork, at) {
+            let reject = |reason| Err(FieldError::new(format!("config.{}", fork.field), reason));
             match before_at {
-                None => return refuse(format!("set, but the fork before it is not; set config.{} too", before.field)),
+                None => return reject(format!("set, but the previous fork is not; set config.{} too", before.field)),
                 Some(before_at) if before.timed == fork.timed && before_at > at => {
                     let unit = if fork.timed { "time" } else { "block" };
-                    return refuse(format!(
+                    return reject(format!(
                         "{unit} {at} comes before config.{} at {before_at}; forks must be in order",
                         before.field
                     ));
@@ -80,19 +80,19 @@ pub(crate) fn check_order(config: &ChainConfig) -> Result<(), Refusal> {
             }
         }
         if !fork.optional || at.is_some() {
-            last = Some((fork, at));
+            previous_fork = Some((fork, at));
         }
     }
     check_spurious_dragon(config)
 }
 
-/// EIP-155 and EIP-158 are one fork, Spurious Dragon, on every chain whose blocks are to be had.
-fn check_spurious_dragon(config: &ChainConfig) -> Result<(), Refusal> {
+/// Checks that EIP-155 and EIP-158 activate together, as they do on every known chain (Spurious Dragon).
+fn check_spurious_dragon(config: &ChainConfig) -> Result<(), FieldError> {
     if config.eip155_block == config.eip158_block {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(FieldError::new(
         "config.eip158Block",
-        "differs from config.eip155Block; the two are one fork, give them one block",
+        "differs from config.eip155Block; both belong to one fork and must have the same block number",
     ))
 }

@@ -1,5 +1,5 @@
-//! Which fork rules hold for a block.
-use crate::{config_json::BLOB_SCHEDULES, error::Refusal, fork_table, params};
+//! Determines which fork rules apply to a block.
+use crate::{config_json::BLOB_SCHEDULES, error::FieldError, fork_table, params};
 use alloy_eips::{
     eip7594::MAX_BLOBS_PER_TX_FUSAKA,
     eip7840::{BLOB_BASE_COST, BlobParams},
@@ -9,19 +9,19 @@ use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, U256};
 use std::collections::BTreeMap;
 
-/// The forks of a chain by block number and by time, as its genesis file states them.
+/// The fork activations of a chain, by block number or timestamp, as configured in its genesis file.
 #[derive(Debug, Clone, Default)]
 pub struct ForkSchedule {
     activations: BTreeMap<EthereumHardfork, ForkCondition>,
-    /// Time and parameters of Cancun and the forks after it, in order.
+    /// The activation time and blob parameters of Cancun and each later fork, in order.
     blob_params: Vec<(u64, BlobParams)>,
     deposit_contract: Option<Address>,
     terminal_total_difficulty: Option<U256>,
 }
 
 impl ForkSchedule {
-    /// Reads the schedule of a chain configuration and checks that it is complete and in order.
-    pub(crate) fn new(config: &ChainConfig) -> Result<Self, Refusal> {
+    /// Builds the schedule from a chain configuration and checks that it is complete and in order.
+    pub(crate) fn new(config: &ChainConfig) -> Result<Self, FieldError> {
         fork_table::check_order(config)?;
         let mut activations = BTreeMap::from([(EthereumHardfork::Frontier, ForkCondition::ZERO_BLOCK)]);
         for fork in fork_table::FORKS {
@@ -32,7 +32,8 @@ impl ForkSchedule {
             activations
                 .insert(hardfork, if fork.timed { ForkCondition::Timestamp(at) } else { ForkCondition::Block(at) });
         }
-        // A chain that names Constantinople alone never had its flaw: geth reads it as both forks.
+        // Like geth, treat Constantinople without a Petersburg block as activating both forks, so that such a chain
+        // never has the EIP-1283 reentrancy flaw.
         if let Some(constantinople) = activations.get(&EthereumHardfork::Constantinople).copied() {
             activations.entry(EthereumHardfork::Petersburg).or_insert(constantinople);
         }
@@ -44,54 +45,58 @@ impl ForkSchedule {
         })
     }
 
-    /// When a fork happens; [`ForkCondition::Never`] if the file does not name it. Paris is by total difficulty:
-    /// see [`Self::terminal_total_difficulty`].
+    /// Returns the activation condition of a fork, or [`ForkCondition::Never`] if the genesis file does not set it.
+    ///
+    /// Paris activates by total difficulty; see [`Self::terminal_total_difficulty`].
     pub fn activation(&self, fork: EthereumHardfork) -> ForkCondition {
         self.activations.get(&fork).copied().unwrap_or(ForkCondition::Never)
     }
 
-    /// Forks that the file names, in order, Frontier first.
+    /// Returns the configured forks in order, starting with Frontier.
     pub fn activations(&self) -> impl Iterator<Item = (EthereumHardfork, ForkCondition)> + '_ {
         self.activations.iter().map(|(fork, at)| (*fork, *at))
     }
 
-    /// Total difficulty at which proof of work ends; `None` if it never does.
+    /// Returns the total difficulty at which proof of work ends, or `None` if it never ends.
     pub fn terminal_total_difficulty(&self) -> Option<U256> {
         self.terminal_total_difficulty
     }
 
-    /// Whether a fork holds by number and time alone, whatever the total difficulty.
+    /// Returns whether a fork is active at this block number and timestamp, ignoring total difficulty.
     pub(crate) fn is_active(&self, fork: EthereumHardfork, number: u64, timestamp: u64) -> bool {
         self.activation(fork).active_at_timestamp_or_number(timestamp, number)
     }
 }
 
-/// The schedule seen from one block: whether that block is past the merge is known from its header
-/// (difficulty zero and the parent's total difficulty at the terminal one), not from its number.
+/// The fork schedule evaluated for one block.
+///
+/// The block number alone does not determine whether a block is past the merge. A merged block has zero difficulty, and
+/// its parent has reached the terminal total difficulty.
 #[derive(Debug, Clone, Copy)]
 pub struct BlockForks<'a> {
-    /// The chain's schedule.
+    /// The chain's fork schedule.
     pub schedule: &'a ForkSchedule,
-    /// Number of the block.
+    /// The block number.
     pub number: u64,
-    /// Unix seconds of the block.
+    /// The block timestamp, in Unix seconds.
     pub timestamp: u64,
-    /// The block is a proof-of-stake block (Paris rules or later).
+    /// Whether this is a proof-of-stake block (Paris rules or later).
     pub merged: bool,
 }
 
 impl BlockForks<'_> {
-    /// Whether a fork's rules hold for the block.
+    /// Returns whether a fork's rules apply to the block.
     pub fn is_active(&self, fork: EthereumHardfork) -> bool {
         self.ethereum_fork_activation(fork).active_at_timestamp_or_number(self.timestamp, self.number)
     }
 
-    /// Whether SSTORE is priced by EIP-1283: Constantinople without Petersburg, which took it back.
+    /// Returns whether `SSTORE` is priced by EIP-1283, which Constantinople introduced and Petersburg removed.
     pub fn has_net_gas_metering(&self) -> bool {
         self.is_active(EthereumHardfork::Constantinople) && !self.is_active(EthereumHardfork::Petersburg)
     }
 
-    /// Blob target, maximum and update fraction; `None` before Cancun. Follows the blob schedule, BPO forks included.
+    /// Returns the blob target, maximum and update fraction from the blob schedule, including BPO forks. Returns `None`
+    /// before Cancun.
     pub fn blob_params(&self) -> Option<BlobParams> {
         if !self.merged {
             return None;
@@ -99,26 +104,29 @@ impl BlockForks<'_> {
         self.schedule.blob_params.iter().rev().find(|(time, _)| self.timestamp >= *time).map(|(_, params)| *params)
     }
 
-    /// EIP-6110 deposit contract.
+    /// Returns the address of the EIP-6110 deposit contract.
     pub fn deposit_contract(&self) -> Option<Address> {
         self.schedule.deposit_contract
     }
 }
 
-/// What alloy-evm's executor asks; Paris is answered from `merged`.
+/// The interface that alloy-evm's executor uses. Paris is active if `merged` is set.
 impl EthereumHardforks for BlockForks<'_> {
     fn ethereum_fork_activation(&self, fork: EthereumHardfork) -> ForkCondition {
         match (fork, self.schedule.activation(fork)) {
             (EthereumHardfork::Paris, _) if self.merged => ForkCondition::ZERO_BLOCK,
-            // Shanghai and later stand on Paris: their times mean nothing to a block of proof of work.
+            // Shanghai and later forks require Paris, so they never apply to a proof-of-work block.
             (_, ForkCondition::Timestamp(_)) if !self.merged => ForkCondition::Never,
             (_, condition) => condition,
         }
     }
 }
 
-/// EIP-7840: a file without a blob schedule means mainnet's; one with it must name every fork that it activates.
-fn blob_params(config: &ChainConfig) -> Result<Vec<(u64, BlobParams)>, Refusal> {
+/// Resolves the blob schedule (EIP-7840).
+///
+/// A file without a schedule uses mainnet's. A file with a schedule must have an entry for every fork that it
+/// activates.
+fn blob_params(config: &ChainConfig) -> Result<Vec<(u64, BlobParams)>, FieldError> {
     let times = [
         config.cancun_time,
         config.prague_time,
@@ -136,8 +144,8 @@ fn blob_params(config: &ChainConfig) -> Result<Vec<(u64, BlobParams)>, Refusal> 
         let default = mainnet.get(index).filter(|_| config.blob_schedule.is_empty());
         let Some(params) = config.blob_schedule.get(name).or(default).copied() else {
             let reason =
-                format!("required, since config.{name}Time is set; give target, max and baseFeeUpdateFraction");
-            return Err(Refusal::new(format!("config.blobSchedule.{name}"), reason));
+                format!("required, since config.{name}Time is set; specify target, max and baseFeeUpdateFraction");
+            return Err(FieldError::new(format!("config.blobSchedule.{name}"), reason));
         };
         check_blob_params(name, &params)?;
         let before_osaka = matches!(name, "cancun" | "prague");
@@ -152,18 +160,21 @@ fn blob_params(config: &ChainConfig) -> Result<Vec<(u64, BlobParams)>, Refusal> 
     Ok(schedule)
 }
 
-fn check_blob_params(name: &str, blobs: &BlobParams) -> Result<(), Refusal> {
-    let refuse = |field: &str, reason| Err(Refusal::new(format!("config.blobSchedule.{name}.{field}"), reason));
+fn check_blob_params(name: &str, blobs: &BlobParams) -> Result<(), FieldError> {
+    let reject = |field: &str, reason| Err(FieldError::new(format!("config.blobSchedule.{name}.{field}"), reason));
     if blobs.max_blob_count == 0 || blobs.max_blob_count > params::BLOBS_PER_BLOCK_MAX {
         let allowed = params::BLOBS_PER_BLOCK_MAX;
-        return refuse("max", format!("{} blobs a block; allowed are 1 to {allowed}", blobs.max_blob_count));
+        return reject("max", format!("{} blobs per block; must be between 1 and {allowed}", blobs.max_blob_count));
     }
     if blobs.target_blob_count > blobs.max_blob_count {
         let (target, max) = (blobs.target_blob_count, blobs.max_blob_count);
-        return refuse("target", format!("{target} is above the maximum of {max}; lower it"));
+        return reject("target", format!("{target} is above the maximum of {max}; lower it"));
     }
     if blobs.update_fraction == 0 {
-        return refuse("baseFeeUpdateFraction", "zero; the blob fee divides by it (mainnet: 5007716)".to_owned());
+        return reject(
+            "baseFeeUpdateFraction",
+            "must not be zero because the blob fee divides by it (mainnet uses 5007716)".to_owned(),
+        );
     }
     Ok(())
 }

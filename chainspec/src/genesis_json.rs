@@ -1,88 +1,92 @@
-//! Reads a geth genesis file into alloy's [`Genesis`]: what geth requires is required, what it ignores is
-//! ignored, and `null` counts as absent.
+//! Parses a geth genesis file into alloy's [`Genesis`].
+//!
+//! The same fields are required or ignored as in geth, and `null` is treated as absent.
 use crate::{
     PervadeConfig, config_json,
-    error::Refusal,
-    json::{self, Value},
+    error::FieldError,
+    json::{self, JsonValue},
     pervade_json,
 };
 use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256};
 use std::collections::BTreeMap;
 
-/// Field of `config` that holds Pervade's own section.
+/// The field of `config` that holds Pervade's own settings.
 pub(crate) const PERVADE_FIELD: &str = "pervade";
 
-/// Reads the document; the second value is `config.pervade`.
-pub(crate) fn read(json: &[u8]) -> Result<(Genesis, Option<PervadeConfig>), Refusal> {
-    let mut document = Value::document(json)?.object()?;
+/// Parses the document and returns the genesis together with its `config.pervade` section, if any.
+pub(crate) fn read(json: &[u8]) -> Result<(Genesis, Option<PervadeConfig>), FieldError> {
+    let mut document = JsonValue::document(json)?.object()?;
     let mut config_fields = document.required("config")?.object()?;
     let gas_limit = document.required("gasLimit")?.u64()?;
     let pervade = config_fields.read(PERVADE_FIELD, |section| pervade_json::read(section, gas_limit))?;
-    let base_fee_per_gas = document.read("baseFeePerGas", Value::u64)?.map(u128::from);
+    let base_fee_per_gas = document.read("baseFeePerGas", JsonValue::u64)?.map(u128::from);
     let genesis = Genesis {
         config: config_json::read(config_fields)?,
-        nonce: document.read("nonce", Value::u64)?.unwrap_or_default(),
-        timestamp: document.read("timestamp", Value::u64)?.unwrap_or_default(),
-        extra_data: document.read("extraData", Value::bytes)?.unwrap_or_default(),
+        nonce: document.read("nonce", JsonValue::u64)?.unwrap_or_default(),
+        timestamp: document.read("timestamp", JsonValue::u64)?.unwrap_or_default(),
+        extra_data: document.read("extraData", JsonValue::bytes)?.unwrap_or_default(),
         gas_limit,
         difficulty: document.required("difficulty")?.u256()?,
-        mix_hash: document.read("mixHash", Value::b256)?.unwrap_or_default(),
-        coinbase: document.read("coinbase", Value::address)?.unwrap_or_default(),
+        mix_hash: document.read("mixHash", JsonValue::b256)?.unwrap_or_default(),
+        coinbase: document.read("coinbase", JsonValue::address)?.unwrap_or_default(),
         alloc: alloc(&document.required("alloc")?)?,
         base_fee_per_gas,
-        excess_blob_gas: document.read("excessBlobGas", Value::u64)?,
-        blob_gas_used: document.read("blobGasUsed", Value::u64)?,
+        excess_blob_gas: document.read("excessBlobGas", JsonValue::u64)?,
+        blob_gas_used: document.read("blobGasUsed", JsonValue::u64)?,
         slot_number: None,
-        number: document.read("number", Value::u64)?,
-        parent_hash: document.read("parentHash", Value::b256)?,
+        number: document.read("number", JsonValue::u64)?,
+        parent_hash: document.read("parentHash", JsonValue::b256)?,
     };
-    match document.read("gasUsed", Value::u64)? {
+    match document.read("gasUsed", JsonValue::u64)? {
         None | Some(0) => Ok((genesis, pervade)),
-        Some(_) => Err(Refusal::new("gasUsed", "not zero; a genesis block runs no transactions, remove the field")),
+        Some(_) => Err(FieldError::new(
+            "gasUsed",
+            "must be zero because a genesis block runs no transactions; remove the field",
+        )),
     }
 }
 
-/// Reads `config.pervade` out of a genesis that alloy parsed.
-pub(crate) fn read_pervade(genesis: &Genesis) -> Result<Option<PervadeConfig>, Refusal> {
+/// Parses `config.pervade` from a genesis that alloy has already deserialized.
+pub(crate) fn read_pervade(genesis: &Genesis) -> Result<Option<PervadeConfig>, FieldError> {
     let Some(section) = genesis.config.extra_fields.get(PERVADE_FIELD).filter(|section| !section.is_null()) else {
         return Ok(None);
     };
     let path = format!("config.{PERVADE_FIELD}");
     let text = section.to_string();
-    let raw = serde_json::from_str(&text).map_err(|error| Refusal::new(&path, error.to_string()))?;
-    pervade_json::read(&Value::at(path, raw), genesis.gas_limit).map(Some)
+    let raw = serde_json::from_str(&text).map_err(|error| FieldError::new(&path, error.to_string()))?;
+    pervade_json::read(&JsonValue::at(path, raw), genesis.gas_limit).map(Some)
 }
 
-fn alloc(value: &Value<'_>) -> Result<BTreeMap<Address, GenesisAccount>, Refusal> {
+fn alloc(value: &JsonValue<'_>) -> Result<BTreeMap<Address, GenesisAccount>, FieldError> {
     let mut accounts = BTreeMap::new();
     for (key, value) in value.object()?.rest() {
-        let address = json::address(key).map_err(|reason| value.refuse(reason))?;
+        let address = json::address(key).map_err(|reason| value.reject(reason))?;
         if accounts.insert(address, account(value)?).is_some() {
-            return Err(value.refuse(format!("the account {address} appears twice; merge the two")));
+            return Err(value.reject(format!("the account {address} appears twice; merge the two entries")));
         }
     }
     Ok(accounts)
 }
 
-/// `secretKey` and anything else that geth ignores is ignored.
-fn account(value: &Value<'_>) -> Result<GenesisAccount, Refusal> {
+/// Parses an account. Like geth, it ignores `secretKey` and unknown fields.
+fn account(value: &JsonValue<'_>) -> Result<GenesisAccount, FieldError> {
     let mut object = value.object()?;
     Ok(GenesisAccount {
-        nonce: object.read("nonce", Value::u64)?,
+        nonce: object.read("nonce", JsonValue::u64)?,
         balance: object.required("balance")?.u256()?,
-        code: object.read("code", Value::bytes)?,
+        code: object.read("code", JsonValue::bytes)?,
         storage: object.read("storage", storage)?,
         private_key: None,
     })
 }
 
-fn storage(value: &Value<'_>) -> Result<BTreeMap<B256, B256>, Refusal> {
+fn storage(value: &JsonValue<'_>) -> Result<BTreeMap<B256, B256>, FieldError> {
     let mut slots = BTreeMap::new();
     for (key, value) in value.object()?.rest() {
-        let slot = json::word(key).map_err(|reason| value.refuse(reason))?;
+        let slot = json::word(key).map_err(|reason| value.reject(reason))?;
         if slots.insert(slot, value.word()?).is_some() {
-            return Err(value.refuse(format!("the slot {slot} appears twice; keep one")));
+            return Err(value.reject(format!("the slot {slot} appears twice; keep one")));
         }
     }
     Ok(slots)

@@ -1,5 +1,5 @@
-//! Header of the genesis block, as geth makes it from the file.
-use crate::{BaseFeeRule, ForkSchedule, error::Refusal, params};
+//! Builds the genesis block header in the same way as geth.
+use crate::{BaseFeeRule, ForkSchedule, error::FieldError, params};
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header, constants::EMPTY_WITHDRAWALS};
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_genesis::Genesis;
@@ -7,16 +7,16 @@ use alloy_hardforks::EthereumHardfork;
 use alloy_primitives::{B64, B256};
 use alloy_trie::{EMPTY_ROOT_HASH, root::state_root_ref_unhashed};
 
-/// Builds the header, state root included. Fields of a fork are there if the fork holds at genesis.
+/// Builds the header, including its state root. A fork's fields are set only if the fork is active at genesis.
 pub(crate) fn genesis_header(
     genesis: &Genesis,
     forks: &ForkSchedule,
     rule: Option<BaseFeeRule>,
-) -> Result<Header, Refusal> {
+) -> Result<Header, FieldError> {
     let active = |fork| forks.is_active(fork, 0, genesis.timestamp);
     let base_fee = match genesis.base_fee_per_gas {
         Some(base_fee) => u64::try_from(base_fee)
-            .map_err(|_| Refusal::new("baseFeePerGas", format!("{base_fee} exceeds 64 bits; lower it")))?,
+            .map_err(|_| FieldError::new("baseFeePerGas", format!("{base_fee} exceeds 64 bits; lower it")))?,
         None => rule.map_or(params::INITIAL_BASE_FEE, |rule| rule.initial()),
     };
     let cancun = active(EthereumHardfork::Cancun);

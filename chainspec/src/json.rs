@@ -1,43 +1,42 @@
-//! JSON values that know their path, and the ways geth writes numbers, hashes and bytes.
+//! JSON values that track their path, with parsers for geth's encodings of numbers, hashes and bytes.
 //!
-//! Values stay raw text until a field asks for its type. So a number keeps all its digits (mainnet's
-//! terminal total difficulty does not fit a float), every error can name the path, and a field that
-//! appears twice is found.
-use crate::error::Refusal;
+//! Values remain raw text until they are parsed as a specific type. This preserves all digits of a number (mainnet's
+//! terminal total difficulty does not fit in a float), lets every error name its path, and detects duplicate fields.
+use crate::error::FieldError;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::{collections::BTreeMap, fmt};
 
-/// A JSON value and where it stands.
+/// An unparsed JSON value and its path in the document.
 #[derive(Debug, Clone)]
-pub(crate) struct Value<'a> {
+pub(crate) struct JsonValue<'a> {
     path: String,
     raw: &'a RawValue,
 }
 
-impl<'a> Value<'a> {
-    /// The document itself, checked to be well-formed JSON.
-    pub(crate) fn document(json: &'a [u8]) -> Result<Self, Refusal> {
+impl<'a> JsonValue<'a> {
+    /// Returns the root value after checking that the document is well-formed JSON.
+    pub(crate) fn document(json: &'a [u8]) -> Result<Self, FieldError> {
         let text = std::str::from_utf8(json).map_err(|error| {
-            Refusal::new("JSON", format!("not UTF-8 text after byte {}; save it as UTF-8", error.valid_up_to()))
+            FieldError::new("JSON", format!("not UTF-8 text after byte {}; save it as UTF-8", error.valid_up_to()))
         })?;
         let raw = serde_json::from_str(text)
-            .map_err(|error| Refusal::new("JSON", format!("{error}; the file must be one JSON object")))?;
+            .map_err(|error| FieldError::new("JSON", format!("{error}; the file must be one JSON object")))?;
         Ok(Self { path: String::new(), raw })
     }
 
-    /// A value that stands elsewhere, at a path of its own.
+    /// Wraps a value from another document, using `path` in errors.
     pub(crate) fn at(path: String, raw: &'a RawValue) -> Self {
         Self { path, raw }
     }
 
-    /// JSON path, e.g. `config.pervade.validators[2].publicKey`; the document is `JSON`.
+    /// Returns the JSON path, such as `config.pervade.validators[2].publicKey`. The root's path is `JSON`.
     pub(crate) fn path(&self) -> &str {
         if self.path.is_empty() { "JSON" } else { &self.path }
     }
 
-    /// The value's text as it stands in the file.
+    /// Returns the raw text of the value.
     pub(crate) fn text(&self) -> &'a str {
         self.raw.get()
     }
@@ -46,38 +45,38 @@ impl<'a> Value<'a> {
         self.text() == "null"
     }
 
-    pub(crate) fn refuse(&self, reason: impl Into<String>) -> Refusal {
-        Refusal::new(self.path(), reason)
+    pub(crate) fn reject(&self, reason: impl Into<String>) -> FieldError {
+        FieldError::new(self.path(), reason)
     }
 
-    fn expected(&self, what: &str) -> Refusal {
+    fn expected(&self, description: &str) -> FieldError {
         let text = self.text();
-        let shown: String = text.chars().take(SHOWN_CHARS_MAX).collect();
-        let more = if shown.len() < text.len() { "..." } else { "" };
-        self.refuse(format!("expected {what}, found {shown}{more}"))
+        let quoted: String = text.chars().take(QUOTED_CHARS_MAX).collect();
+        let ellipsis = if quoted.len() < text.len() { "..." } else { "" };
+        self.reject(format!("expected {description}, found {quoted}{ellipsis}"))
     }
 
-    pub(crate) fn object(&self) -> Result<Object<'a>, Refusal> {
+    pub(crate) fn object(&self) -> Result<JsonObject<'a>, FieldError> {
         if !self.text().starts_with('{') {
             return Err(self.expected("an object"));
         }
-        let entries = read(self.raw, Entries).map_err(|error| self.refuse(error.to_string()))?;
+        let entries = read(self.raw, EntriesVisitor).map_err(|error| self.reject(error.to_string()))?;
         let mut fields = BTreeMap::new();
         for (key, raw) in entries {
             let path = if self.path.is_empty() { key.clone() } else { format!("{}.{key}", self.path) };
             let value = Self { path, raw };
             if let Some(first) = fields.insert(key, value) {
-                return Err(first.refuse("the field appears twice; keep one"));
+                return Err(first.reject("the field appears twice; keep one"));
             }
         }
-        Ok(Object { path: self.path.clone(), fields })
+        Ok(JsonObject { path: self.path.clone(), fields })
     }
 
-    pub(crate) fn array(&self) -> Result<Vec<Self>, Refusal> {
+    pub(crate) fn array(&self) -> Result<Vec<Self>, FieldError> {
         if !self.text().starts_with('[') {
             return Err(self.expected("an array"));
         }
-        let items = read(self.raw, Items).map_err(|error| self.refuse(error.to_string()))?;
+        let items = read(self.raw, ElementsVisitor).map_err(|error| self.reject(error.to_string()))?;
         Ok(items
             .into_iter()
             .enumerate()
@@ -85,7 +84,7 @@ impl<'a> Value<'a> {
             .collect())
     }
 
-    pub(crate) fn bool(&self) -> Result<bool, Refusal> {
+    pub(crate) fn bool(&self) -> Result<bool, FieldError> {
         match self.text() {
             "true" => Ok(true),
             "false" => Ok(false),
@@ -93,13 +92,13 @@ impl<'a> Value<'a> {
         }
     }
 
-    pub(crate) fn string(&self) -> Result<String, Refusal> {
+    pub(crate) fn string(&self) -> Result<String, FieldError> {
         serde_json::from_str(self.text()).map_err(|_| self.expected("a string"))
     }
 
-    /// A whole number: JSON digits, or a string of decimal or `0x` hexadecimal digits.
-    pub(crate) fn u256(&self) -> Result<U256, Refusal> {
-        const WHAT: &str = "a whole number (digits, or a string in decimal or 0x hexadecimal)";
+    /// Parses an unsigned integer from a JSON number, a decimal string or a `0x` hexadecimal string.
+    pub(crate) fn u256(&self) -> Result<U256, FieldError> {
+        const EXPECTED: &str = "a whole number (digits, or a string in decimal or 0x hexadecimal)";
         let string;
         let text = if self.text().starts_with('"') {
             string = self.string()?;
@@ -112,46 +111,46 @@ impl<'a> Value<'a> {
             None => (text, 10),
         };
         if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
-            return Err(self.expected(WHAT));
+            return Err(self.expected(EXPECTED));
         }
-        U256::from_str_radix(digits, u64::from(radix)).map_err(|_| self.refuse("the number exceeds 256 bits"))
+        U256::from_str_radix(digits, u64::from(radix)).map_err(|_| self.reject("the number exceeds 256 bits"))
     }
 
-    pub(crate) fn u64(&self) -> Result<u64, Refusal> {
+    pub(crate) fn u64(&self) -> Result<u64, FieldError> {
         u64::try_from(self.u256()?)
-            .map_err(|_| self.refuse(format!("the number exceeds {} (64 bits): {}", u64::MAX, self.text())))
+            .map_err(|_| self.reject(format!("the number exceeds {} (64 bits): {}", u64::MAX, self.text())))
     }
 
-    /// Hexadecimal bytes, with or without `0x`.
-    pub(crate) fn bytes(&self) -> Result<Bytes, Refusal> {
+    /// Parses hexadecimal bytes, with or without `0x`.
+    pub(crate) fn bytes(&self) -> Result<Bytes, FieldError> {
         let string = self.hex_string()?;
         let digits = strip_prefix(&string).unwrap_or(&string);
         if digits.len() % 2 == 1 {
-            return Err(self.refuse(format!("an odd number of hex digits ({}); two make a byte", digits.len())));
+            return Err(self.reject(format!("an odd number of hex digits ({}); each byte needs two", digits.len())));
         }
         alloy_primitives::hex::decode(digits).map(Bytes::from).map_err(|_| self.expected("hexadecimal bytes"))
     }
 
-    /// A 32-byte hash: 64 hex digits, with or without `0x`.
-    pub(crate) fn b256(&self) -> Result<B256, Refusal> {
+    /// Parses a 32-byte hash from 64 hex digits, with or without `0x`.
+    pub(crate) fn b256(&self) -> Result<B256, FieldError> {
         let bytes = self.bytes()?;
         B256::try_from(bytes.as_ref())
-            .map_err(|_| self.refuse(format!("{} bytes; 32 are needed (64 hex digits)", bytes.len())))
+            .map_err(|_| self.reject(format!("{} bytes; expected 32 (64 hex digits)", bytes.len())))
     }
 
-    /// A 20-byte address: 40 hex digits, with or without `0x`.
-    pub(crate) fn address(&self) -> Result<Address, Refusal> {
+    /// Parses a 20-byte address from 40 hex digits, with or without `0x`.
+    pub(crate) fn address(&self) -> Result<Address, FieldError> {
         let string = self.hex_string()?;
-        address(&string).map_err(|reason| self.refuse(reason))
+        address(&string).map_err(|reason| self.reject(reason))
     }
 
-    /// A storage slot's value: up to 64 hex digits, padded on the left.
-    pub(crate) fn word(&self) -> Result<B256, Refusal> {
+    /// Parses a storage value from up to 64 hex digits, padding it on the left.
+    pub(crate) fn word(&self) -> Result<B256, FieldError> {
         let string = self.hex_string()?;
-        word(&string).map_err(|reason| self.refuse(reason))
+        word(&string).map_err(|reason| self.reject(reason))
     }
 
-    fn hex_string(&self) -> Result<String, Refusal> {
+    fn hex_string(&self) -> Result<String, FieldError> {
         if !self.text().starts_with('"') {
             return Err(self.expected("a string of hexadecimal digits"));
         }
@@ -159,32 +158,32 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Characters of a refused value that an error repeats.
-const SHOWN_CHARS_MAX: usize = 80;
+/// The maximum number of characters of an invalid value that an error message quotes.
+const QUOTED_CHARS_MAX: usize = 80;
 
-/// An object's fields. Fields that nobody took are found by [`Object::refuse_rest`].
+/// The unconsumed fields of a JSON object. [`JsonObject::reject_unknown_fields`] reports any that remain after parsing.
 #[derive(Debug)]
-pub(crate) struct Object<'a> {
+pub(crate) struct JsonObject<'a> {
     path: String,
-    fields: BTreeMap<String, Value<'a>>,
+    fields: BTreeMap<String, JsonValue<'a>>,
 }
 
-impl<'a> Object<'a> {
-    /// Takes a field; `null` counts as absent, as geth writes it.
-    pub(crate) fn take(&mut self, key: &str) -> Option<Value<'a>> {
+impl<'a> JsonObject<'a> {
+    /// Removes and returns a field. As in geth, `null` is treated as absent.
+    pub(crate) fn take(&mut self, key: &str) -> Option<JsonValue<'a>> {
         self.fields.remove(key).filter(|value| !value.is_null())
     }
 
-    pub(crate) fn required(&mut self, key: &str) -> Result<Value<'a>, Refusal> {
-        self.take(key).ok_or_else(|| Refusal::new(self.path_of(key), "required, but missing"))
+    pub(crate) fn required(&mut self, key: &str) -> Result<JsonValue<'a>, FieldError> {
+        self.take(key).ok_or_else(|| FieldError::new(self.path_of(key), "required, but missing"))
     }
 
-    /// Takes a field and reads it.
+    /// Removes a field and parses it with `reader`.
     pub(crate) fn read<T>(
         &mut self,
         key: &str,
-        reader: impl FnOnce(&Value<'a>) -> Result<T, Refusal>,
-    ) -> Result<Option<T>, Refusal> {
+        reader: impl FnOnce(&JsonValue<'a>) -> Result<T, FieldError>,
+    ) -> Result<Option<T>, FieldError> {
         self.take(key).map(|value| reader(&value)).transpose()
     }
 
@@ -192,36 +191,36 @@ impl<'a> Object<'a> {
         if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
     }
 
-    /// Fields not yet taken, by name.
-    pub(crate) fn rest(&self) -> impl Iterator<Item = (&str, &Value<'a>)> {
+    /// Returns the unconsumed fields, ordered by name.
+    pub(crate) fn rest(&self) -> impl Iterator<Item = (&str, &JsonValue<'a>)> {
         self.fields.iter().map(|(key, value)| (key.as_str(), value))
     }
 
-    /// Refuses fields that nobody took; `known` is listed in the error.
-    pub(crate) fn refuse_rest(&self, known: &[&str]) -> Result<(), Refusal> {
+    /// Returns an error that lists the `known` fields if any field is unconsumed.
+    pub(crate) fn reject_unknown_fields(&self, known: &[&str]) -> Result<(), FieldError> {
         match self.fields.values().next() {
-            Some(value) => Err(value.refuse(format!("unknown field; known are {}", known.join(", ")))),
+            Some(value) => Err(value.reject(format!("unknown field; expected one of {}", known.join(", ")))),
             None => Ok(()),
         }
     }
 }
 
-/// Reads an address of 40 hex digits, with or without `0x`.
+/// Parses an address from 40 hex digits, with or without `0x`.
 pub(crate) fn address(text: &str) -> Result<Address, String> {
     let digits = strip_prefix(text).unwrap_or(text);
-    let bytes = alloy_primitives::hex::decode(digits).map_err(|_| "not an address: 40 hex digits are needed")?;
+    let bytes = alloy_primitives::hex::decode(digits).map_err(|_| "not an address: expected 40 hex digits")?;
     Address::try_from(bytes.as_slice())
         .map_err(|_| format!("not an address: {} hex digits instead of 40", digits.len()))
 }
 
-/// Reads a storage key or value: up to 64 hex digits, with or without `0x`, padded on the left.
+/// Parses a storage key or value from up to 64 hex digits, with or without `0x`, padding it on the left.
 pub(crate) fn word(text: &str) -> Result<B256, String> {
     let digits = strip_prefix(text).unwrap_or(text);
     if digits.len() > 64 {
         return Err(format!("{} hex digits; a storage key or value has at most 64", digits.len()));
     }
     let bytes = alloy_primitives::hex::decode(format!("{digits:0>64}"))
-        .map_err(|_| "not a storage key or value: hexadecimal digits are needed")?;
+        .map_err(|_| "not a storage key or value: expected hexadecimal digits")?;
     B256::try_from(bytes.as_slice()).map_err(|error| error.to_string())
 }
 
@@ -234,17 +233,17 @@ fn read<'a, S: DeserializeSeed<'a>>(raw: &'a RawValue, seed: S) -> Result<S::Val
     seed.deserialize(&mut deserializer)
 }
 
-/// Reads an object's entries in order, duplicates included.
-struct Entries;
+/// A visitor that collects an object's entries in order, including duplicates.
+struct EntriesVisitor;
 
-impl<'a> DeserializeSeed<'a> for Entries {
+impl<'a> DeserializeSeed<'a> for EntriesVisitor {
     type Value = Vec<(String, &'a RawValue)>;
     fn deserialize<D: Deserializer<'a>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_map(self)
     }
 }
 
-impl<'a> Visitor<'a> for Entries {
+impl<'a> Visitor<'a> for EntriesVisitor {
     type Value = Vec<(String, &'a RawValue)>;
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object")
@@ -258,17 +257,17 @@ impl<'a> Visitor<'a> for Entries {
     }
 }
 
-/// Reads an array's items.
-struct Items;
+/// A visitor that collects an array's elements.
+struct ElementsVisitor;
 
-impl<'a> DeserializeSeed<'a> for Items {
+impl<'a> DeserializeSeed<'a> for ElementsVisitor {
     type Value = Vec<&'a RawValue>;
     fn deserialize<D: Deserializer<'a>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_seq(self)
     }
 }
 
-impl<'a> Visitor<'a> for Items {
+impl<'a> Visitor<'a> for ElementsVisitor {
     type Value = Vec<&'a RawValue>;
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an array")

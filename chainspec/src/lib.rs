@@ -1,30 +1,33 @@
-//! What a chain is: genesis, forks, fees, validators and every number that nodes must agree on.
+//! The chain specification: genesis, forks, fees, validators and all protocol constants.
 //!
 //! ```text
-//!  genesis.json --> json, genesis_json, config_json, pervade_json   text to types, each error with its path
+//!  genesis.json --> json, genesis_json, config_json, pervade_json   parsing; each error names its JSON path
 //!                        |
 //!                        v
-//!                   fork_table, network_check, validators           forks in order, ranges, contracts there
+//!                   fork_table, network_check, validators           validation: fork order, ranges, system contracts
 //!                        |
 //!                        v
-//!                   ChainSpec --> header    block 0 and its hash
-//!                             --> forks     which rules hold for a block
-//!                             --> fees      base fee and excess blob gas of the next block
+//!                   ChainSpec --> header    the genesis block and its hash
+//!                             --> forks     the rules that apply to a block
+//!                             --> fees      the base fee and excess blob gas of the next block
 //!
 //!  NetworkParams --> network --> a new genesis.json
 //! ```
 //!
-//! Any geth genesis file is a chain. One with the section `config.pervade` is a Pervade network: it has
-//! validators, starts with Osaka's rules, and its headers follow Pervade's rules for base fee, `extraData` and
-//! beneficiary. One without is Ethereum's: its blocks are imported and served.
+//! Any geth genesis file describes a chain. A file with a `config.pervade` section describes a Pervade network, which
+//! has validators, starts with Osaka's rules, and follows Pervade's rules for the base fee, `extraData` and
+//! beneficiary. A file without that section describes an Ethereum chain, whose blocks can only be imported and served.
 //!
-//! Invariants:
-//! - A [`ChainSpec`] that exists was checked; nobody downstream checks again.
-//! - The same file gives the same answers on every node: no clock, no randomness, no float, no hash-map order.
-//! - Every constant of the protocol is in [`params`], its relations asserted at compile time.
+//! # Invariants
 //!
-//! Not here: validity of a block against its header (`evm-ext`), what an operator may configure (`node`), and
-//! the validator set after the first change (the state has it).
+//! - Every [`ChainSpec`] has been validated, so other crates do not validate it again.
+//! - Results are deterministic. The crate uses no clock, randomness, floating point or hash map iteration order.
+//! - Every protocol constant is in [`params`], and the relations between them are asserted at compile time.
+//!
+//! # Non-goals
+//!
+//! This crate does not validate blocks (see `evm-ext`) or define operator settings (see `node`). It only knows the
+//! genesis validator set; later sets are stored in the state.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::float_arithmetic,
@@ -51,7 +54,7 @@ mod pervade_json;
 mod spec;
 mod validators;
 
-// Part of this crate's answers.
+// These types appear in this crate's public API.
 pub use alloy_hardforks::{EthereumHardfork, ForkCondition};
 pub use error::ChainSpecError;
 pub use forks::{BlockForks, ForkSchedule};

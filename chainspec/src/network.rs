@@ -8,41 +8,41 @@ use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
 use alloy_primitives::{Address, Bytes, U256};
 use std::collections::BTreeMap;
 
-/// What a new network is to be.
+/// The parameters of a new network.
 #[derive(Debug, Clone)]
 pub struct NetworkParams {
-    /// EIP-155 chain id, 1 to [`params::CHAIN_ID_MAX`].
+    /// The EIP-155 chain ID, from 1 to [`params::CHAIN_ID_MAX`].
     pub chain_id: u64,
-    /// Time of block 0, Unix seconds. Not later than the first block's.
+    /// The genesis timestamp, in Unix seconds. It must not be later than the timestamp of block 1.
     pub timestamp: u64,
-    /// Validators that decide the first block.
+    /// The initial validator set.
     pub validators: Vec<ValidatorConfig>,
-    /// Accounts with money: address and wei.
+    /// The prefunded accounts and their balances in wei.
     pub funded: Vec<(Address, U256)>,
-    /// Gas limit of every block.
+    /// The gas limit of every block.
     pub gas_limit: u64,
-    /// Most gas of a transaction.
+    /// The maximum gas limit of a transaction.
     pub transaction_gas_limit: u64,
-    /// Shortest time between blocks with transactions, milliseconds.
+    /// The minimum interval between blocks that contain transactions, in milliseconds.
     pub block_period_ms: u64,
-    /// Longest time without a block, milliseconds; 0: no empty blocks.
+    /// The maximum interval between blocks, in milliseconds. Zero disables empty blocks.
     pub empty_block_period_ms: u64,
-    /// How the base fee moves.
+    /// The rule that determines the base fee.
     pub base_fee: BaseFeeRule,
-    /// Share of the gas limit for system transactions, percent.
+    /// The share of the gas limit available to system transactions, in percent.
     pub system_gas_share_percent: u64,
-    /// Whether accounts need permissions.
+    /// Whether accounts need permissions to transact.
     pub permissions: PermissionRule,
-    /// From when the precompiles answer.
+    /// The activation point of each precompile.
     pub precompiles: PrecompileActivations,
-    /// Who gets the fees.
+    /// The rule that determines the fee recipient.
     pub beneficiary: BeneficiaryRule,
-    /// Whether [`params::CREATE2_DEPLOYER_ADDRESS`] has its contract from the start.
+    /// Whether the genesis includes the deployment proxy at [`params::CREATE2_DEPLOYER_ADDRESS`].
     pub create2_deployer: bool,
 }
 
 impl NetworkParams {
-    /// A network of these validators with the defaults of [`params`], nobody funded.
+    /// Creates parameters with the given validators, the defaults from [`params`] and no prefunded accounts.
     pub fn new(chain_id: u64, validators: Vec<ValidatorConfig>) -> Self {
         let defaults = PervadeConfig::new(validators, params::GAS_LIMIT_DEFAULT);
         Self {
@@ -65,10 +65,12 @@ impl NetworkParams {
 }
 
 impl ChainSpec {
-    /// Builds the genesis of a new network: Osaka's rules from block 0, the contracts that those rules call, the
-    /// precompile accounts, `config.pervade` (in `config.extra_fields`) and the validator set's hash.
+    /// Builds the genesis of a new network.
     ///
-    /// Nothing is checked here: [`ChainSpec::from_genesis`] does it.
+    /// The genesis activates Osaka at block 0. It contains the system contracts, the precompile accounts, the hash of
+    /// the validator set, and `config.pervade` (in `config.extra_fields`).
+    ///
+    /// The result is not validated; pass it to [`ChainSpec::from_genesis`].
     pub fn new_network(network: NetworkParams) -> Genesis {
         let pervade = PervadeConfig {
             validators: network.validators,
@@ -96,14 +98,14 @@ impl ChainSpec {
     }
 }
 
-/// A contract that a fork's block processing calls.
+/// A contract that block processing calls because an EIP requires it.
 pub(crate) struct SystemContract {
     pub(crate) address: Address,
     pub(crate) eip: u32,
     pub(crate) code: &'static Bytes,
 }
 
-/// Beacon roots, block hashes, withdrawal requests and consolidation requests.
+/// The contracts for beacon roots, block hashes, withdrawal requests and consolidation requests.
 pub(crate) static SYSTEM_CONTRACTS: [SystemContract; 4] = [
     SystemContract { address: eip4788::BEACON_ROOTS_ADDRESS, eip: 4788, code: &eip4788::BEACON_ROOTS_CODE },
     SystemContract { address: eip2935::HISTORY_STORAGE_ADDRESS, eip: 2935, code: &eip2935::HISTORY_STORAGE_CODE },

@@ -1,193 +1,207 @@
-//! Every value that nodes must agree on.
+//! The protocol constants that all nodes must agree on.
 //!
-//! A change to any of them makes another protocol: nodes that disagree compute different blocks. What the
-//! genesis file may choose is bounded here too. What an operator may turn is not here but in the node's
-//! configuration.
+//! Changing any of them changes the protocol, because nodes with different values compute different blocks. The bounds
+//! on genesis settings are also defined here. Operator settings belong to the node's configuration instead.
 use alloy_primitives::{Address, B256, Bytes, address, b256, bytes};
 
-// What callers of the precompiles see of them.
+// The addresses and limits that are visible to callers of the precompiles.
 pub use pervade_contracts::{addresses::*, limits::*};
-// What light clients check by.
+// The limits that light clients enforce.
 pub use pervade_light::limits::*;
 
 // --- Accounts -------------------------------------------------------------------------------------------
 
-/// Nonce of a precompile account in the genesis. Above zero, so that EIP-161 never takes the account for
-/// empty and deletes it with its storage.
+/// The genesis nonce of a precompile account. It is nonzero so that EIP-161 never treats the account as empty and
+/// deletes it with its storage.
 pub const PRECOMPILE_NONCE: u64 = 1;
-/// Code of a precompile account: `PUSH0 PUSH0 REVERT`. Solidity's check that a callee exists passes, and
-/// a call reverts where the precompile is not active.
+/// The code of a precompile account: `PUSH0 PUSH0 REVERT`. It satisfies Solidity's check that the callee has code, and
+/// makes calls revert while the precompile is inactive.
 pub static PRECOMPILE_CODE: Bytes = bytes!("5f5ffd");
 
-/// Account of the deployment proxy that answers at this address on every chain: what is deployed through it with a salt
-/// (CREATE2) has one address everywhere. Foundry, Hardhat Ignition and Safe deploy through it.
+/// The address of the deterministic deployment proxy, which is the same on every chain. A contract deployed through it
+/// with `CREATE2` and a given salt has the same address everywhere. Foundry, Hardhat Ignition and Safe use it.
 pub const CREATE2_DEPLOYER_ADDRESS: Address = address!("4e59b44847b379578588920ca78fbf26c0b4956c");
-/// Its code (github.com/Arachnid/deterministic-deployment-proxy).
+/// The code of the deployment proxy (github.com/Arachnid/deterministic-deployment-proxy).
 pub static CREATE2_DEPLOYER_CODE: Bytes = bytes!(
     "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe03601600081602082378035828234f58015156039578182fd5b8082525050506014600cf3"
 );
 
-/// Private key of the system account: `keccak256("pervade system account")`. Public on purpose: anybody may
-/// compute and sign the system transactions of a block; a block that has others is invalid.
+/// The private key of the system account: `keccak256("pervade system account")`.
+///
+/// The key is intentionally public. Anyone can compute and sign the system transactions of a block, and a block that
+/// contains any other system transactions is invalid.
 pub const SYSTEM_ACCOUNT_KEY: B256 = b256!("15562609bfaa659cd57b00fab65b526e73bb680b86bf11210307b301e8b93e21");
-/// Sender of system transactions: the address of [`SYSTEM_ACCOUNT_KEY`]. The pool refuses it.
+/// The sender of system transactions, derived from [`SYSTEM_ACCOUNT_KEY`]. The transaction pool rejects this sender.
 pub const SYSTEM_ACCOUNT: Address = address!("c0abf8222b10f1940c7e020a0499a3463cda0713");
 
-/// Code of the consolidation requests contract at `0x0000BBdDc7CE488642fb579F8B00f3a590007251` (EIP-7251).
+/// The code of the consolidation requests contract at `0x0000BBdDc7CE488642fb579F8B00f3a590007251` (EIP-7251).
 pub static CONSOLIDATION_REQUESTS_CODE: Bytes = bytes!(
     "3373fffffffffffffffffffffffffffffffffffffffe1460d35760115f54807fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff1461019a57600182026001905f5b5f82111560685781019083028483029004916001019190604d565b9093900492505050366060146088573661019a573461019a575f5260205ff35b341061019a57600154600101600155600354806004026004013381556001015f358155600101602035815560010160403590553360601b5f5260605f60143760745fa0600101600355005b6003546002548082038060021160e7575060025b5f5b8181146101295782810160040260040181607402815460601b815260140181600101548152602001816002015481526020019060030154905260010160e9565b910180921461013b5790600255610146565b90505f6002555f6003555b5f54807fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff141561017357505f5b6001546001828201116101885750505f61018e565b01600190035b5f555f6001556074025ff35b5f5ffd"
 );
 
 // --- Validators -----------------------------------------------------------------------------------------
 
-/// Voting power of a validator that names none.
+/// The default voting power of a validator.
 pub const POWER_DEFAULT: u64 = 1;
 
 // --- Time -----------------------------------------------------------------------------------------------
 
-/// Longest block period, milliseconds: a minute. Clients wait for receipts no longer than that.
+/// The maximum block period, in milliseconds (one minute). Clients do not wait longer than this for a receipt.
 pub const BLOCK_PERIOD_MS_MAX: u64 = 60_000;
-/// Block period of a genesis that names none, milliseconds.
+/// The default block period, in milliseconds.
 pub const BLOCK_PERIOD_MS_DEFAULT: u64 = 500;
-/// Longest wait for an empty block, milliseconds: a day. Deadlines count in block time.
+/// The maximum empty block period, in milliseconds (one day). It is bounded because deadlines use block time.
 pub const EMPTY_BLOCK_PERIOD_MS_MAX: u64 = 86_400_000;
-/// Wait for an empty block in a genesis that names none, milliseconds.
+/// The default empty block period, in milliseconds.
 pub const EMPTY_BLOCK_PERIOD_MS_DEFAULT: u64 = 10_000;
 
-// --- Agreement ------------------------------------------------------------------------------------------
+// --- Consensus ------------------------------------------------------------------------------------------
 
-/// Oldest timestamp of a fresh proposal that is voted for, milliseconds before the voter's date.
+/// The maximum time by which a new proposal's timestamp may lag behind the voter's clock, in milliseconds.
 pub const PROPOSAL_AGE_MS_MAX: u64 = 5_000;
-/// Newest timestamp of a fresh proposal that is voted for, milliseconds after the voter's date.
+/// The maximum time by which a new proposal's timestamp may be ahead of the voter's clock, in milliseconds.
 pub const PROPOSAL_AHEAD_MS_MAX: u64 = 1_000;
-/// Largest block body that is proposed, bytes: EIP-7934 allows 8 MiB of RLP, the rest is for what travels with it.
+/// The maximum size of a proposed block body, in bytes. EIP-7934 allows 8 MiB of RLP, and the remainder is for
+/// accompanying data.
 pub const BLOCK_BODY_BYTES_MAX: usize = 10 << 20;
-/// Bytes of each part but the last in which a body travels.
+/// The size of the parts into which a block body is split for transmission, in bytes. The last part may be shorter.
 pub const BLOCK_PART_BYTES: usize = 64 << 10;
 
 // --- Gas and fees ---------------------------------------------------------------------------------------
 
-/// Smallest gas limit of a Pervade block: the largest transaction fits beside the largest system share.
+/// The minimum block gas limit. It fits the largest transaction together with the largest system gas share.
 pub const GAS_LIMIT_MIN: u64 = 30_000_000;
-/// Largest gas limit of a Pervade block.
+/// The maximum block gas limit.
 pub const GAS_LIMIT_MAX: u64 = 10_000_000_000;
-/// Gas limit of a new network that names none.
+/// The default block gas limit of a new network.
 pub const GAS_LIMIT_DEFAULT: u64 = 200_000_000;
-/// Most gas that a chain may allow a transaction: a thousand nested calls can fill 700 MB of memory with it.
+/// The upper bound on a chain's transaction gas limit. With this much gas, a thousand nested calls can allocate 700 MB
+/// of memory.
 pub const TRANSACTION_GAS_LIMIT_MAX: u64 = 1_000_000_000;
-/// Where a transaction may have more gas than the system's share leaves, each block whose number this divides leaves users
-/// everything: the largest transaction fits there, and due work waits for one block.
+/// The interval of open blocks, in which user transactions may use the whole gas limit and scheduled calls are deferred
+/// by one block. Open blocks only exist if the largest transaction does not fit next to the system gas share.
 pub const OPEN_BLOCK_INTERVAL: u64 = 8;
-/// Smallest share of the gas limit for system transactions, percent. Above zero: due work is never starved.
+/// The minimum system gas share, in percent. It is nonzero so that scheduled calls are never starved.
 pub const SYSTEM_GAS_SHARE_PERCENT_MIN: u64 = 5;
-/// Largest share of the gas limit for system transactions, percent.
+/// The maximum system gas share, in percent.
 pub const SYSTEM_GAS_SHARE_PERCENT_MAX: u64 = 40;
-/// Share of the gas limit for system transactions of a genesis that names none, percent.
+/// The default system gas share, in percent.
 pub const SYSTEM_GAS_SHARE_PERCENT_DEFAULT: u64 = 20;
-/// Largest minimum or fixed base fee, wei per gas: a million gwei, so that fees of whole blocks fit 128 bits.
+/// The upper bound on a minimum or fixed base fee, in wei per gas (one million gwei). It ensures that the fees of a
+/// whole block fit in 128 bits.
 pub const BASE_FEE_MAX: u64 = 1_000_000_000_000_000;
-/// Base fee of the first block with EIP-1559, wei per gas.
+/// The base fee of the first EIP-1559 block, in wei per gas.
 pub const INITIAL_BASE_FEE: u64 = 1_000_000_000;
-/// Minimum of the dynamic base fee of a genesis that names none, wei per gas.
+/// The default minimum of the dynamic base fee, in wei per gas.
 pub const BASE_FEE_MINIMUM_DEFAULT: u64 = 1_000_000;
-/// EIP-1559: the gas target is the gas limit divided by this.
+/// The EIP-1559 elasticity multiplier. The gas target is the gas limit divided by this value.
 pub const BASE_FEE_ELASTICITY: u64 = 2;
-/// EIP-1559: the base fee changes by at most one part in this many a block.
+/// The EIP-1559 bound on base fee changes. The fee changes by at most its value divided by this number per block.
 pub const BASE_FEE_MAX_CHANGE_DENOMINATOR: u64 = 8;
 
 // --- Governance -----------------------------------------------------------------------------------------
 
-/// What is enacted in block N holds from block N + this: the header of N + 1 already names the set that decides N + 2.
+/// The number of blocks until an enacted change takes effect. A change enacted in block N applies from block N + 2,
+/// because the header of block N + 1 already commits to the validator set that decides block N + 2.
 pub const ENACTMENT_DELAY_BLOCKS: u64 = 2;
-/// A block's changes of the validator set stay within the set's power divided by this: whoever trusts more than two
-/// thirds of a set still knows more than a third of the next one.
+/// The bound on validator set changes: one block may change at most the total power divided by this number. A client
+/// that trusts more than two thirds of one set therefore still knows more than one third of the next.
 pub const POWER_CHANGE_DIVISOR: u64 = 3;
-/// Sets with fewer validators may change as they like: a third of three would be less than one of them.
+/// The smallest validator set to which [`POWER_CHANGE_DIVISOR`] applies. Smaller sets may change freely, because the
+/// bound would not allow changing even one validator.
 pub const POWER_CHANGE_VALIDATORS_MIN: usize = 4;
-/// Longest life of a proposal, seconds: 30 days.
+/// The maximum lifetime of a governance proposal, in seconds (30 days).
 pub const PROPOSAL_SECONDS_MAX: u64 = 30 * 86_400;
-/// Arguments of a proposal, bytes. The longest action takes 256.
+/// The maximum size of a proposal's arguments, in bytes. The largest action needs 256.
 pub const PROPOSAL_ARGUMENTS_BYTES_MAX: usize = 1_024;
-/// Gateways of the chain. A thing without gateways of its own is served by all of them.
+/// The maximum number of chain-wide gateways. All of them serve any thing that has no gateways of its own.
 pub const GATEWAYS_MAX: usize = 64;
-/// A fork is scheduled at least so long ahead, seconds: operators need the time to upgrade.
+/// The minimum notice for scheduling a fork, in seconds. It gives operators time to upgrade.
 pub const FORK_NOTICE_SECONDS_MIN: u64 = 3_600;
-/// Permission: may send transactions.
+/// The permission to send transactions.
 pub const PERMISSION_SEND: u8 = 1;
-/// Permission: may create contracts.
+/// The permission to create contracts.
 pub const PERMISSION_DEPLOY: u8 = 1 << 1;
-/// Permission: may register things.
+/// The permission to register things.
 pub const PERMISSION_REGISTER: u8 = 1 << 2;
-/// Permission: on a network without prices, its contracts' requests and triggers run within a quota.
+/// The permission to run requests and triggers within a gas quota on a network without fees.
 pub const PERMISSION_QUOTA: u8 = 1 << 3;
-/// Every permission that a vote can give.
+/// All permissions that a vote can grant.
 pub const PERMISSIONS_ALL: u8 = PERMISSION_SEND | PERMISSION_DEPLOY | PERMISSION_REGISTER | PERMISSION_QUOTA;
-/// Largest fetch fee, wei: an ether. It is paid per request, whatever the answer.
+/// The maximum fetch fee, in wei (one ether). The fee is paid per request, regardless of the response.
 pub const FETCH_FEE_MAX: u64 = 1_000_000_000_000_000_000;
-/// How long the result of a parked callback is kept, seconds: 7 days, unless governance says otherwise.
+/// The default retention of a parked request's result, in seconds (7 days). Governance can change it.
 pub const PARKED_SECONDS_DEFAULT: u64 = 7 * 86_400;
-/// Shortest such time, seconds: an hour.
+/// The minimum retention of a parked request's result, in seconds (one hour).
 pub const PARKED_SECONDS_MIN: u64 = 3_600;
-/// Longest such time, seconds: 30 days.
+/// The maximum retention of a parked request's result, in seconds (30 days).
 pub const PARKED_SECONDS_MAX: u64 = 30 * 86_400;
-/// Gas that a payer's callbacks and actions may use in a period on a network without prices, unless governance says
-/// otherwise: 500 of the largest.
+/// The default gas quota per payer and period for callbacks and actions on a network without fees. It covers 500
+/// callbacks of the maximum size. Governance can change it.
 pub const QUOTA_GAS_DEFAULT: u64 = 1_000_000_000;
-/// Least such quota: the largest callback fits, or it would wait for ever.
+/// The minimum gas quota. The largest callback must fit, or it would never run.
 pub const QUOTA_GAS_MIN: u64 = SYSTEM_GAS_MIN;
-/// Largest such quota: a period's worth of the largest blocks, ten a second.
+/// The maximum gas quota, which equals ten blocks of the maximum size per second for a whole period.
 pub const QUOTA_GAS_MAX: u64 = GAS_LIMIT_MAX * 10 * QUOTA_PERIOD_SECONDS;
-/// Period of quotas, seconds: an hour.
+/// The quota period, in seconds (one hour).
 pub const QUOTA_PERIOD_SECONDS: u64 = 3_600;
 
 // --- Things ---------------------------------------------------------------------------------------------
 
-/// Gas of the bookkeeping around a callback or action, at most: slots of request, queue, balance and result, and logs.
+/// The maximum gas for the bookkeeping around a callback or action. It covers logs and the storage slots of the
+/// request, queue, balance and result.
 pub const CALLBACK_OVERHEAD_GAS: u64 = 500_000;
-/// Least gas for system transactions while work is due, whatever the share: the largest callback fits, or it would block
-/// all behind it for ever. Also the gas limit of the transaction that enacts a proposal that waited.
+/// The minimum gas available to system transactions while calls are scheduled, regardless of the configured share.
+///
+/// The largest callback must fit, or it would block the queue forever. This is also the gas limit of the transaction
+/// that enacts a delayed proposal.
 pub const SYSTEM_GAS_MIN: u64 = 2_600_000;
-/// Gas that the owner of a trigger pays for a look at an observation, at most.
+/// The maximum gas that a trigger's owner pays for evaluating one observation.
 pub const EVALUATION_GAS: u64 = 20_000;
-/// Payers that a block moves from a second in which they have something due into the queue, with all of it.
+/// The maximum number of promotions per block. A promotion moves all of one payer's calls that are due in a given
+/// second into the queue.
 pub const PROMOTIONS_MAX: usize = 1_024;
-/// System transactions of a block: bounds the reading of the queue beside the gas.
+/// The maximum number of system transactions per block. In addition to gas, it bounds how much of the queue is read.
 pub const SYSTEM_TRANSACTIONS_MAX: usize = 1_024;
-/// Pieces of work that a block passes over because gas costs more than they may pay.
-pub const PASSED_OVER_MAX: usize = 256;
-/// Those that may not even pay the base fee are looked at again after so many seconds.
+/// The maximum number of scheduled calls that a block skips because the gas price exceeds their limit.
+pub const SKIPPED_CALLS_MAX: usize = 256;
+/// The delay, in seconds, before a scheduled call that cannot pay the base fee is considered again.
 pub const POSTPONED_SECONDS: u64 = 10;
-/// Items that a block takes off the queue because nothing is left of them (triggers that were unwatched since): whoever
-/// unwatches many at once must not make one block the work of all.
+/// The maximum number of stale items, such as deleted triggers, that a block removes from the queue. It spreads the
+/// cleanup after a bulk deletion over several blocks.
 pub const STALE_ITEMS_MAX: usize = 1_024;
 
-// --- Canonical index ------------------------------------------------------------------------------------
-// Nobody votes on the index; but all nodes shall answer the same.
+// --- Observation index ----------------------------------------------------------------------------------
+// The index is not part of consensus, but all nodes must return the same results.
 
-/// Work that a transaction buys for each gas it used: reading what it says through the mappings that its contracts are bound to.
-/// A unit of work is about what a unit of gas buys of the precompile, so that reading a block takes a few times as long as
-/// executing a full one at most, whatever is bound.
+/// The indexing work budget that a transaction receives per unit of gas used.
+///
+/// The budget pays for decoding the transaction with the mappings that its contracts are bound to. One unit of work is
+/// about one unit of precompile gas, so indexing a block takes at most a few times as long as executing a full block,
+/// whichever mappings are bound.
 pub const CANONICAL_WORK_PER_GAS: u64 = 4;
-/// Work that each log of a bound contract has at least, whatever those before it in the same transaction took: nobody uses up
-/// what is needed to read another's log. A mapping of three rules fits.
+/// The minimum work budget of each log from a bound contract, regardless of what earlier logs in the transaction used.
+/// It prevents one contract from exhausting the budget for another's log, and fits a mapping with three rules.
 pub const CANONICAL_WORK_PER_LOG_MIN: u64 = 8_192;
-/// Work of keeping one observation in the index: some 300 bytes in four places.
+/// The work charged for storing one observation in the index, which takes about 300 bytes in four records.
 pub const CANONICAL_WORK_PER_OBSERVATION: u64 = 1_600;
-/// Gas of a transaction that buys the reading of another byte of mapping documents, beyond the largest one: a bound mapping may
-/// have to be compiled again.
+/// The transaction gas required per additional byte of mapping documents read, beyond the size of the largest document.
+/// It accounts for recompiling a bound mapping.
 pub const CANONICAL_GAS_PER_PROGRAM_BYTE: u64 = 4;
 
 // --- Genesis --------------------------------------------------------------------------------------------
 
-/// Size of a genesis file, bytes: five million accounts fit.
+/// The maximum size of a genesis file, in bytes. It fits five million accounts.
 pub const GENESIS_FILE_BYTES_MAX: u64 = 1 << 30;
-/// Latest time in the genesis of a Pervade network, Unix seconds: in the year 2286. Milliseconds are beyond it.
+/// The maximum timestamp in a Pervade genesis, in Unix seconds (the year 2286). A timestamp mistakenly given in
+/// milliseconds exceeds it.
 pub const GENESIS_SECONDS_MAX: u64 = 9_999_999_999;
-/// Blobs of a block in a blob schedule: far above any fork, and blob gas stays far from 64 bits.
+/// The maximum number of blobs per block in a blob schedule. It is far above the value of any fork and keeps blob gas
+/// well within 64 bits.
 pub const BLOBS_PER_BLOCK_MAX: u64 = 65_536;
-/// Chain id of a development chain.
+/// The chain ID of a development chain.
 pub const DEV_CHAIN_ID: u64 = 1337;
-/// Largest chain id: EIP-155's `chain_id * 2 + 36` must fit 64 bits (EIP-2294).
+/// The maximum chain ID. EIP-155's `chain_id * 2 + 36` must fit in 64 bits (EIP-2294).
 pub const CHAIN_ID_MAX: u64 = u64::MAX / 2 - 36;
 
 const _: () = {
@@ -202,13 +216,13 @@ const _: () = {
     assert!(GAS_LIMIT_MIN <= GAS_LIMIT_DEFAULT && GAS_LIMIT_DEFAULT <= GAS_LIMIT_MAX);
     assert!(GAS_LIMIT_MIN / 100 * (100 - SYSTEM_GAS_SHARE_PERCENT_MAX) >= TRANSACTION_GAS_MAX);
     assert!(TRANSACTION_GAS_MAX <= GAS_LIMIT_MIN && TRANSACTION_GAS_MAX <= TRANSACTION_GAS_LIMIT_MAX);
-    assert!(OPEN_BLOCK_INTERVAL > 1, "due work needs blocks, too");
+    assert!(OPEN_BLOCK_INTERVAL > 1, "some blocks must run scheduled calls");
     assert!(SYSTEM_GAS_SHARE_PERCENT_MIN > 0);
     assert!(SYSTEM_GAS_SHARE_PERCENT_MIN <= SYSTEM_GAS_SHARE_PERCENT_DEFAULT);
     assert!(SYSTEM_GAS_SHARE_PERCENT_DEFAULT <= SYSTEM_GAS_SHARE_PERCENT_MAX);
     assert!(BASE_FEE_MINIMUM_DEFAULT <= BASE_FEE_MAX && INITIAL_BASE_FEE <= BASE_FEE_MAX);
     assert!(BASE_FEE_ELASTICITY > 0 && BASE_FEE_MAX_CHANGE_DENOMINATOR > 0);
-    assert!(BLOBS_PER_BLOCK_MAX < u64::MAX / (1 << 20), "blob gas fits 64 bits with room");
+    assert!(BLOBS_PER_BLOCK_MAX < u64::MAX / (1 << 20), "blob gas must fit in 64 bits with a margin");
     assert!(DEV_CHAIN_ID <= CHAIN_ID_MAX);
     assert!(CALLBACK_GAS_MAX as u64 + CALLBACK_OVERHEAD_GAS < TRANSACTION_GAS_MAX);
     assert!(SYSTEM_GAS_MIN >= CALLBACK_GAS_MAX as u64 + CALLBACK_OVERHEAD_GAS + 24_000);

@@ -1,119 +1,121 @@
-//! The section `config.pervade` of a genesis file.
+//! The `config.pervade` section of a genesis file.
 use crate::params;
 use alloy_primitives::Address;
 use pervade_light::ValidatorConfig;
 use serde::Serialize;
 
-/// Pervade's own settings of a chain. Written as JSON in camel case; read and checked by [`crate::ChainSpec`].
+/// The Pervade-specific settings of a chain. They serialize to camel-case JSON, and [`crate::ChainSpec`] parses and
+/// validates them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PervadeConfig {
-    /// Validators that decide the first block; 1 to [`params::VALIDATORS_MAX`].
+    /// The initial validator set, with 1 to [`params::VALIDATORS_MAX`] members.
     pub validators: Vec<ValidatorConfig>,
-    /// Shortest time between two blocks with transactions, milliseconds. 0: as soon as there is one.
+    /// The minimum interval between blocks that contain transactions, in milliseconds. With zero, a block is proposed
+    /// as soon as a transaction arrives.
     pub block_period_ms: u64,
-    /// Longest time without a block, milliseconds. 0: no empty blocks.
+    /// The maximum interval between blocks, in milliseconds. Zero disables empty blocks.
     pub empty_block_period_ms: u64,
-    /// Gas limit of every block. Equal to the genesis header's; a file that leaves it out takes it from there.
+    /// The gas limit of every block. It must equal the genesis header's gas limit, which is also the default.
     pub gas_limit: u64,
-    /// Most gas of a transaction.
+    /// The maximum gas limit of a transaction.
     pub transaction_gas_limit: u64,
-    /// How the base fee moves.
+    /// The rule that determines the base fee.
     pub base_fee: BaseFeeRule,
-    /// Part of the gas limit that due system transactions may use, percent.
+    /// The share of the gas limit available to system transactions, in percent.
     pub system_gas_share_percent: u64,
     /// Whether accounts need permissions to transact.
     pub permissions: PermissionRule,
-    /// From when the precompiles answer. Until then their accounts revert.
+    /// The activation point of each precompile. Calls to an inactive precompile revert.
     pub precompiles: PrecompileActivations,
-    /// Who gets the fees of a block.
+    /// The rule that determines the fee recipient of a block.
     pub beneficiary: BeneficiaryRule,
 }
 
-/// How the base fee moves, wei per gas.
+/// The rule that determines the base fee of each block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", tag = "kind")]
 pub enum BaseFeeRule {
-    /// EIP-1559, never below `minimum`.
+    /// The fee follows EIP-1559 but never falls below `minimum`.
     Dynamic {
-        /// Lowest base fee, wei per gas.
+        /// The minimum base fee, in wei per gas.
         minimum: u64,
     },
-    /// Always `value`.
+    /// The fee is always `value`.
     Fixed {
-        /// The base fee, wei per gas.
+        /// The base fee, in wei per gas.
         value: u64,
     },
-    /// Always zero, and tips are not taken either: senders need no balance.
+    /// The fee is always zero and no priority fees are charged, so senders need no balance.
     Zero,
 }
 
-/// Whether accounts need permissions (Governance precompile) to transact.
+/// Whether accounts need permissions from the Governance precompile to transact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PermissionRule {
     /// Every account may transact.
     #[default]
     Off,
-    /// Governance decides who may.
+    /// Governance decides which accounts may transact.
     On,
 }
 
-/// From when each precompile answers.
+/// The activation point of each precompile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PrecompileActivations {
-    /// Thing Communication, at [`params::THINGS_ADDRESS`].
+    /// The Things precompile, at [`params::THINGS_ADDRESS`].
     #[serde(skip_serializing_if = "Activation::is_never")]
     pub things: Activation,
-    /// Contract Database, at [`params::CONTRACT_DATABASE_ADDRESS`].
+    /// The Contract Database precompile, at [`params::CONTRACT_DATABASE_ADDRESS`].
     #[serde(skip_serializing_if = "Activation::is_never")]
     pub contract_database: Activation,
-    /// Semantics, at [`params::SEMANTICS_ADDRESS`].
+    /// The Semantics precompile, at [`params::SEMANTICS_ADDRESS`].
     #[serde(skip_serializing_if = "Activation::is_never")]
     pub semantics: Activation,
-    /// Governance, at [`params::GOVERNANCE_ADDRESS`].
+    /// The Governance precompile, at [`params::GOVERNANCE_ADDRESS`].
     #[serde(skip_serializing_if = "Activation::is_never")]
     pub governance: Activation,
 }
 
 impl PrecompileActivations {
-    /// All of them answer from the first block on.
+    /// Activates all precompiles at genesis.
     pub const fn all_from_genesis() -> Self {
         let first = Activation::Block(0);
         Self { things: first, contract_database: first, semantics: first, governance: first }
     }
 }
 
-/// The first block in which something holds.
+/// The point at which a feature becomes active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Activation {
-    /// From this block number.
+    /// Active from this block number.
     Block(u64),
-    /// From the first block with this timestamp or a later one, Unix seconds.
+    /// Active from the first block at or after this timestamp, in Unix seconds.
     Time(u64),
-    /// Not on this chain.
+    /// Never active on this chain.
     #[default]
     Never,
 }
 
-/// Who gets the fees of a block.
+/// The rule that determines the fee recipient of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "camelCase", tag = "kind")]
 pub enum BeneficiaryRule {
-    /// The account of the validator that proposed it.
+    /// Fees go to the account of the validator that proposed the block.
     #[default]
     Proposer,
-    /// One account, whoever proposes.
+    /// Fees go to one fixed account.
     Fixed {
-        /// That account.
+        /// The fee recipient.
         address: Address,
     },
 }
 
 impl PervadeConfig {
-    /// The defaults of `config.pervade` with these validators and this gas limit.
+    /// Creates the default configuration with the given validators and gas limit.
     pub fn new(validators: Vec<ValidatorConfig>, gas_limit: u64) -> Self {
         Self {
             validators,
@@ -129,31 +131,32 @@ impl PervadeConfig {
         }
     }
 
-    /// Whether gas costs nothing, whatever transactions offer for it.
+    /// Returns whether gas is free, regardless of the price that transactions offer.
     pub fn has_free_gas(&self) -> bool {
         self.base_fee == BaseFeeRule::Zero
     }
 
-    /// Gas that system transactions of a block may use while work is due.
+    /// Returns the gas available to a block's system transactions while calls are scheduled.
     pub fn system_gas(&self) -> u64 {
-        // Divided first: no overflow, and the rounding is the protocol's.
+        // Dividing first avoids overflow. The resulting rounding is part of the protocol.
         (self.gas_limit / 100).saturating_mul(self.system_gas_share_percent).max(params::SYSTEM_GAS_MIN)
     }
 
-    /// Whether a block leaves users its whole gas limit though work is due, so that the largest transaction fits.
+    /// Returns whether the block is an open block, in which user transactions may use the whole gas limit even if calls
+    /// are scheduled. Open blocks guarantee that the largest transaction can be included.
     pub fn is_open_block(&self, number: u64) -> bool {
         let left = self.gas_limit.saturating_sub(self.system_gas());
         self.transaction_gas_limit > left && number.is_multiple_of(params::OPEN_BLOCK_INTERVAL)
     }
 
-    /// The section as JSON.
+    /// Serializes the section to JSON.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        // Plain structs and strings always serialise; `Null` would read as a chain without the section and fail
-        // the genesis checks.
+        // Serializing plain structs and strings cannot fail. A `Null` fallback would be read as a missing section and
+        // fail genesis validation.
         serde_json::to_value(self).unwrap_or_default()
     }
 
-    /// Whether a precompile account answers in a block. False for any other address.
+    /// Returns whether the precompile at `address` is active in a block. Returns `false` for any other address.
     pub fn precompile_active(&self, address: Address, number: u64, timestamp: u64) -> bool {
         let activation = match address {
             params::THINGS_ADDRESS => self.precompiles.things,
@@ -162,12 +165,12 @@ impl PervadeConfig {
             params::GOVERNANCE_ADDRESS => self.precompiles.governance,
             _ => return false,
         };
-        activation.holds(number, timestamp)
+        activation.is_active(number, timestamp)
     }
 }
 
 impl BaseFeeRule {
-    /// Base fee of the genesis block, where the file names none.
+    /// Returns the base fee of the genesis block if the file does not specify one.
     pub fn initial(&self) -> u64 {
         match *self {
             Self::Dynamic { minimum } => minimum.max(params::INITIAL_BASE_FEE),
@@ -184,8 +187,8 @@ impl Default for BaseFeeRule {
 }
 
 impl Activation {
-    /// Whether it holds in a block.
-    pub fn holds(&self, number: u64, timestamp: u64) -> bool {
+    /// Returns whether the feature is active at this block number and timestamp.
+    pub fn is_active(&self, number: u64, timestamp: u64) -> bool {
         match *self {
             Self::Block(first) => number >= first,
             Self::Time(first) => timestamp >= first,

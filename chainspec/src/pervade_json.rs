@@ -1,9 +1,11 @@
-//! Reads `config.pervade`. Unknown fields are refused: a misspelt one would otherwise fall back to a default
-//! in silence, and nodes that disagree on a default disagree on blocks.
+//! Parses `config.pervade`.
+//!
+//! Unknown fields are rejected. A misspelled field would otherwise silently use its default, and nodes with different
+//! settings disagree on blocks.
 use crate::{
     Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations, ValidatorConfig,
-    error::Refusal,
-    json::{Object, Value},
+    error::FieldError,
+    json::{JsonObject, JsonValue},
     params,
 };
 
@@ -20,104 +22,104 @@ const FIELDS: &[&str] = &[
     "beneficiary",
 ];
 
-/// Reads the section; `gas_limit` is the genesis header's.
-pub(crate) fn read(section: &Value<'_>, gas_limit: u64) -> Result<PervadeConfig, Refusal> {
+/// Parses the section. `gas_limit` is the gas limit of the genesis header.
+pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeConfig, FieldError> {
     let mut object = section.object()?;
     let validators = object.required("validators")?.array()?.iter().map(validator).collect::<Result<_, _>>()?;
     let mut config = PervadeConfig::new(validators, gas_limit);
-    read_into(&mut config.block_period_ms, &mut object, "blockPeriodMs", Value::u64)?;
-    read_into(&mut config.empty_block_period_ms, &mut object, "emptyBlockPeriodMs", Value::u64)?;
-    read_into(&mut config.gas_limit, &mut object, "gasLimit", Value::u64)?;
-    read_into(&mut config.transaction_gas_limit, &mut object, "transactionGasLimit", Value::u64)?;
+    read_into(&mut config.block_period_ms, &mut object, "blockPeriodMs", JsonValue::u64)?;
+    read_into(&mut config.empty_block_period_ms, &mut object, "emptyBlockPeriodMs", JsonValue::u64)?;
+    read_into(&mut config.gas_limit, &mut object, "gasLimit", JsonValue::u64)?;
+    read_into(&mut config.transaction_gas_limit, &mut object, "transactionGasLimit", JsonValue::u64)?;
     read_into(&mut config.base_fee, &mut object, "baseFee", base_fee)?;
-    read_into(&mut config.system_gas_share_percent, &mut object, "systemGasSharePercent", Value::u64)?;
+    read_into(&mut config.system_gas_share_percent, &mut object, "systemGasSharePercent", JsonValue::u64)?;
     read_into(&mut config.permissions, &mut object, "permissions", permissions)?;
     read_into(&mut config.precompiles, &mut object, "precompiles", precompiles)?;
     read_into(&mut config.beneficiary, &mut object, "beneficiary", beneficiary)?;
-    object.refuse_rest(FIELDS)?;
+    object.reject_unknown_fields(FIELDS)?;
     Ok(config)
 }
 
 fn read_into<'a, T>(
     target: &mut T,
-    object: &mut Object<'a>,
+    object: &mut JsonObject<'a>,
     key: &str,
-    reader: impl FnOnce(&Value<'a>) -> Result<T, Refusal>,
-) -> Result<(), Refusal> {
+    reader: impl FnOnce(&JsonValue<'a>) -> Result<T, FieldError>,
+) -> Result<(), FieldError> {
     if let Some(value) = object.read(key, reader)? {
         *target = value;
     }
     Ok(())
 }
 
-fn validator(value: &Value<'_>) -> Result<ValidatorConfig, Refusal> {
+fn validator(value: &JsonValue<'_>) -> Result<ValidatorConfig, FieldError> {
     let mut object = value.object()?;
     let validator = ValidatorConfig {
         account: object.required("account")?.address()?,
         public_key: object.required("publicKey")?.bytes()?,
-        power: object.read("power", Value::u64)?.unwrap_or(params::POWER_DEFAULT),
+        power: object.read("power", JsonValue::u64)?.unwrap_or(params::POWER_DEFAULT),
     };
-    object.refuse_rest(&["account", "publicKey", "power"])?;
+    object.reject_unknown_fields(&["account", "publicKey", "power"])?;
     Ok(validator)
 }
 
-fn base_fee(value: &Value<'_>) -> Result<BaseFeeRule, Refusal> {
+fn base_fee(value: &JsonValue<'_>) -> Result<BaseFeeRule, FieldError> {
     let mut object = value.object()?;
     let kind = object.required("kind")?;
     let (rule, known): (_, &[&str]) = match kind.string()?.as_str() {
         "dynamic" => {
-            let minimum = object.read("minimum", Value::u64)?.unwrap_or(params::BASE_FEE_MINIMUM_DEFAULT);
+            let minimum = object.read("minimum", JsonValue::u64)?.unwrap_or(params::BASE_FEE_MINIMUM_DEFAULT);
             (BaseFeeRule::Dynamic { minimum }, &["kind", "minimum"])
         }
         "fixed" => (BaseFeeRule::Fixed { value: object.required("value")?.u64()? }, &["kind", "value"]),
         "zero" => (BaseFeeRule::Zero, &["kind"]),
-        other => return Err(kind.refuse(format!("unknown kind {other:?}; known are dynamic, fixed, zero"))),
+        other => return Err(kind.reject(format!("unknown kind {other:?}; expected one of dynamic, fixed, zero"))),
     };
-    object.refuse_rest(known)?;
+    object.reject_unknown_fields(known)?;
     Ok(rule)
 }
 
-fn permissions(value: &Value<'_>) -> Result<PermissionRule, Refusal> {
+fn permissions(value: &JsonValue<'_>) -> Result<PermissionRule, FieldError> {
     match value.string()?.as_str() {
         "off" => Ok(PermissionRule::Off),
         "on" => Ok(PermissionRule::On),
-        other => Err(value.refuse(format!("unknown rule {other:?}; known are off, on"))),
+        other => Err(value.reject(format!("unknown rule {other:?}; expected one of off, on"))),
     }
 }
 
-fn precompiles(value: &Value<'_>) -> Result<PrecompileActivations, Refusal> {
+fn precompiles(value: &JsonValue<'_>) -> Result<PrecompileActivations, FieldError> {
     let mut object = value.object()?;
-    let mut read = |key| Ok::<_, Refusal>(object.read(key, activation)?.unwrap_or_default());
+    let mut read = |key| Ok::<_, FieldError>(object.read(key, activation)?.unwrap_or_default());
     let activations = PrecompileActivations {
         things: read("things")?,
         contract_database: read("contractDatabase")?,
         semantics: read("semantics")?,
         governance: read("governance")?,
     };
-    object.refuse_rest(&["things", "contractDatabase", "semantics", "governance"])?;
+    object.reject_unknown_fields(&["things", "contractDatabase", "semantics", "governance"])?;
     Ok(activations)
 }
 
-fn activation(value: &Value<'_>) -> Result<Activation, Refusal> {
+fn activation(value: &JsonValue<'_>) -> Result<Activation, FieldError> {
     let mut object = value.object()?;
-    let block = object.read("block", Value::u64)?;
-    let time = object.read("time", Value::u64)?;
-    object.refuse_rest(&["block", "time"])?;
+    let block = object.read("block", JsonValue::u64)?;
+    let time = object.read("time", JsonValue::u64)?;
+    object.reject_unknown_fields(&["block", "time"])?;
     match (block, time) {
         (Some(block), None) => Ok(Activation::Block(block)),
         (None, Some(time)) => Ok(Activation::Time(time)),
-        _ => Err(value.refuse("give either block or time; leave the precompile out to keep it inactive")),
+        _ => Err(value.reject("specify either block or time, or omit the precompile to keep it inactive")),
     }
 }
 
-fn beneficiary(value: &Value<'_>) -> Result<BeneficiaryRule, Refusal> {
+fn beneficiary(value: &JsonValue<'_>) -> Result<BeneficiaryRule, FieldError> {
     let mut object = value.object()?;
     let kind = object.required("kind")?;
     let (rule, known): (_, &[&str]) = match kind.string()?.as_str() {
         "proposer" => (BeneficiaryRule::Proposer, &["kind"]),
         "fixed" => (BeneficiaryRule::Fixed { address: object.required("address")?.address()? }, &["kind", "address"]),
-        other => return Err(kind.refuse(format!("unknown kind {other:?}; known are proposer, fixed"))),
+        other => return Err(kind.reject(format!("unknown kind {other:?}; expected one of proposer, fixed"))),
     };
-    object.refuse_rest(known)?;
+    object.reject_unknown_fields(known)?;
     Ok(rule)
 }

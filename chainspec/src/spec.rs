@@ -1,6 +1,6 @@
-//! [`ChainSpec`]: a parsed and checked genesis file.
+//! Defines [`ChainSpec`], a parsed and validated genesis file.
 use crate::{
-    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, error::Refusal, fees, genesis_json,
+    BeneficiaryRule, BlockForks, ChainSpecError, ForkSchedule, PervadeConfig, error::FieldError, fees, genesis_json,
     header, network_check, params,
 };
 use alloy_consensus::Header;
@@ -8,7 +8,7 @@ use alloy_genesis::Genesis;
 use alloy_primitives::{Address, B256, U256};
 use std::{fs::File, io::Read, path::Path, sync::Arc};
 
-/// A chain: what its genesis file says, checked. Cheap to share in an `Arc`.
+/// The validated specification of a chain, read from its genesis file. It is usually shared in an `Arc`.
 #[derive(Debug, Clone)]
 pub struct ChainSpec {
     genesis: Genesis,
@@ -19,49 +19,54 @@ pub struct ChainSpec {
 }
 
 impl ChainSpec {
-    /// Reads and checks a genesis file.
+    /// Reads and validates a genesis file.
     ///
     /// # Errors
-    /// The file cannot be read, or [`Self::from_json`] refuses it.
+    /// Returns an error if the file cannot be read or [`Self::from_json`] rejects it.
     pub fn read(file: &Path) -> Result<Self, ChainSpecError> {
         let name = file.display().to_string();
         let json = read_bounded(file).map_err(|source| ChainSpecError::Read { file: name.clone(), source })?;
         Self::from_json(&name, &json)
     }
 
-    /// Parses and checks genesis JSON; `file` names its origin in errors.
+    /// Parses and validates genesis JSON. `file` identifies the source in error messages.
     ///
     /// # Errors
-    /// [`ChainSpecError::Field`] with the path of the field that is missing, malformed, out of range, at odds with
-    /// another one, or unknown in `config.pervade`.
+    /// Returns [`ChainSpecError::Field`] if a field is missing, malformed, out of range or inconsistent with another
+    /// field, or if `config.pervade` has an unknown field.
     pub fn from_json(file: &str, json: &[u8]) -> Result<Self, ChainSpecError> {
-        let (genesis, pervade) = genesis_json::read(json).map_err(|refusal| refusal.in_file(file))?;
-        Self::checked(genesis, pervade).map_err(|refusal| refusal.in_file(file))
+        let (genesis, pervade) = genesis_json::read(json).map_err(|error| error.in_file(file))?;
+        Self::validated(genesis, pervade).map_err(|error| error.in_file(file))
     }
 
-    /// Checks a genesis that is already parsed (tests, `--dev`). `pervade` overrides `config.pervade`, which
-    /// otherwise is read from the configuration's extra fields.
+    /// Validates an already parsed genesis, as used by tests and `--dev`.
+    ///
+    /// If `pervade` is `None`, `config.pervade` is read from the configuration's extra fields.
     ///
     /// # Errors
-    /// As [`Self::from_json`]; the file is called `genesis`.
+    /// Returns the same errors as [`Self::from_json`], with `genesis` as the file name.
     pub fn from_genesis(genesis: Genesis, pervade: Option<PervadeConfig>) -> Result<Self, ChainSpecError> {
-        let checked = || {
+        let validated = || {
             let pervade = match pervade {
                 Some(pervade) => Some(pervade),
                 None => genesis_json::read_pervade(&genesis)?,
             };
-            Self::checked(genesis, pervade)
+            Self::validated(genesis, pervade)
         };
-        checked().map_err(|refusal: Refusal| refusal.in_file("genesis"))
+        validated().map_err(|error: FieldError| error.in_file("genesis"))
     }
 
-    fn checked(mut genesis: Genesis, pervade: Option<PervadeConfig>) -> Result<Self, Refusal> {
+    fn validated(mut genesis: Genesis, pervade: Option<PervadeConfig>) -> Result<Self, FieldError> {
         if genesis.gas_limit == 0 {
-            let reason = "zero: no transaction would fit; geth takes 4712388 (0x47e7c4) instead, write it down";
-            return Err(Refusal::new("gasLimit", reason));
+            let reason =
+                "must not be zero because no transaction would fit; set it explicitly (geth would use 4712388)";
+            return Err(FieldError::new("gasLimit", reason));
         }
         if genesis.number.is_some_and(|number| number != 0) {
-            return Err(Refusal::new("number", "not zero; the genesis block is block 0, remove the field"));
+            return Err(FieldError::new(
+                "number",
+                "must be zero because the genesis block is block 0; remove the field",
+            ));
         }
         let forks = ForkSchedule::new(&genesis.config)?;
         if let Some(pervade) = &pervade {
@@ -74,73 +79,75 @@ impl ChainSpec {
         Ok(Self { genesis, header, hash, forks, pervade: pervade.map(Arc::new) })
     }
 
-    /// EIP-155 chain id.
+    /// Returns the EIP-155 chain ID.
     pub fn chain_id(&self) -> u64 {
         self.genesis.config.chain_id
     }
 
-    /// The genesis file's contents.
+    /// Returns the contents of the genesis file.
     pub fn genesis(&self) -> &Genesis {
         &self.genesis
     }
 
-    /// Header of block 0, with the state root of `alloc`.
+    /// Returns the genesis header, whose state root is computed from `alloc`.
     pub fn genesis_header(&self) -> &Header {
         &self.header
     }
 
-    /// Hash of block 0.
+    /// Returns the hash of the genesis block.
     pub fn genesis_hash(&self) -> B256 {
         self.hash
     }
 
-    /// Whether block 0 counts as a proof-of-stake block: proof of work ends before it begins.
+    /// Returns whether the genesis block is a proof-of-stake block, which means that the terminal total difficulty is
+    /// 0.
     pub fn genesis_is_merged(&self) -> bool {
         self.terminal_total_difficulty() == Some(U256::ZERO)
     }
 
-    /// Pervade's own section; `None` for a plain Ethereum genesis, which is imported and served read-only.
+    /// Returns the `config.pervade` section, or `None` for a plain Ethereum chain, which is served read-only.
     pub fn pervade(&self) -> Option<&PervadeConfig> {
         self.pervade.as_deref()
     }
 
-    /// As [`Self::pervade`], to keep.
+    /// Returns a shared handle to the section that [`Self::pervade`] borrows.
     pub fn pervade_shared(&self) -> Option<Arc<PervadeConfig>> {
         self.pervade.clone()
     }
 
-    /// The chain's forks.
+    /// Returns the chain's fork schedule.
     pub fn schedule(&self) -> &ForkSchedule {
         &self.forks
     }
 
-    /// Fork rules of a block.
+    /// Returns the fork rules that apply to a block.
     pub fn forks_at(&self, number: u64, timestamp: u64, merged: bool) -> BlockForks<'_> {
         BlockForks { schedule: &self.forks, number, timestamp, merged }
     }
 
-    /// Total difficulty at which proof of work ends; `None` if it never does.
+    /// Returns the total difficulty at which proof of work ends, or `None` if it never ends.
     pub fn terminal_total_difficulty(&self) -> Option<U256> {
         self.forks.terminal_total_difficulty()
     }
 
-    /// Base fee of the block after `parent`, wei per gas: EIP-1559 (with the London transition) or the chain's own
-    /// rule. `None` before London.
+    /// Returns the base fee of the block after `parent` in wei per gas, or `None` before London.
+    ///
+    /// The fee follows the chain's own rule if it has one, and EIP-1559 (including the London transition) otherwise.
     pub fn next_base_fee(&self, parent: &Header, child: BlockForks<'_>) -> Option<u64> {
         fees::next_base_fee(self.pervade.as_ref().map(|pervade| pervade.base_fee), parent, child)
     }
 
-    /// Whether gas costs nothing, whatever transactions offer for it.
+    /// Returns whether gas is free, regardless of the price that transactions offer.
     pub fn has_free_gas(&self) -> bool {
         self.pervade.as_ref().is_some_and(|pervade| pervade.has_free_gas())
     }
 
-    /// Excess blob gas of the block after `parent` (EIP-4844, EIP-7918, blob schedule). `None` before Cancun.
+    /// Returns the excess blob gas of the block after `parent` (EIP-4844, EIP-7918), or `None` before Cancun.
     pub fn next_excess_blob_gas(&self, parent: &Header, child: BlockForks<'_>) -> Option<u64> {
         fees::next_excess_blob_gas(parent, child)
     }
 
-    /// Who gets the fees of a block proposed by `proposer`.
+    /// Returns the fee recipient of a block proposed by `proposer`.
     pub fn beneficiary(&self, proposer: Address) -> Address {
         match self.pervade.as_ref().map(|pervade| pervade.beneficiary) {
             Some(BeneficiaryRule::Fixed { address }) => address,
@@ -149,7 +156,7 @@ impl ChainSpec {
     }
 }
 
-/// Reads a whole file, up to the limit: the path may be a device or a pipe without end.
+/// Reads a whole file up to the size limit, because the path may refer to an endless device or pipe.
 fn read_bounded(file: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(file)?.take(params::GENESIS_FILE_BYTES_MAX.saturating_add(1)).read_to_end(&mut bytes)?;

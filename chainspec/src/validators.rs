@@ -1,68 +1,74 @@
-//! Which validator sets may decide blocks.
-use crate::{ChainSpecError, ValidatorConfig, error::Refusal, params};
+//! Validates and decodes validator sets.
+use crate::{ChainSpecError, ValidatorConfig, error::FieldError, params};
 use alloy_primitives::Address;
 use std::collections::BTreeMap;
 
-/// Whether these may decide blocks: their number, accounts, keys and powers, and that nobody stands there twice.
+/// Validates the size of a validator set and its accounts, keys and powers, and checks for duplicates.
 ///
 /// # Errors
-/// Which validator is wrong, and why.
+/// Returns a message that identifies the invalid validator and the problem.
 pub fn check_validator_set(validators: &[ValidatorConfig]) -> Result<(), String> {
-    check(validators, "validators").map_err(|refusal| format!("{}: {}", refusal.field, refusal.reason))
+    check(validators, "validators").map_err(|error| format!("{}: {}", error.field, error.reason))
 }
 
-/// Reads a set that [`encode_validator_set`] wrote, and checks it as the genesis file's is.
+/// Decodes a set written by [`encode_validator_set`] and validates it like the set in a genesis file.
 ///
 /// # Errors
-/// [`ChainSpecError::Field`] with what is wrong: length, version, order, keys or powers.
+/// Returns [`ChainSpecError::Field`] if the length, version, order, keys or powers are invalid.
 pub fn decode_validator_set(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, ChainSpecError> {
-    decode(bytes).map_err(|refusal| refusal.in_file("validator set"))
+    decode(bytes).map_err(|error| error.in_file("validator set"))
 }
 
-fn decode(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, Refusal> {
+fn decode(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, FieldError> {
     let validators = pervade_light::decode_validator_set(bytes);
-    let validators = validators.map_err(|error| Refusal::new("validators", error.to_string()))?;
+    let validators = validators.map_err(|error| FieldError::new("validators", error.to_string()))?;
     check(&validators, "validators")?;
     Ok(validators)
 }
 
-/// Checks number, keys, powers and that nobody stands there twice. `path` is the list's place in the file.
-pub(crate) fn check(validators: &[ValidatorConfig], path: &str) -> Result<(), Refusal> {
+/// Validates the size, keys and powers of a set and checks for duplicates. `path` is the JSON path of the list.
+pub(crate) fn check(validators: &[ValidatorConfig], path: &str) -> Result<(), FieldError> {
     if validators.is_empty() {
-        return Err(Refusal::new(
+        return Err(FieldError::new(
             path,
-            "no validators; name at least one, or leave out config.pervade to import a chain",
+            "no validators; specify at least one, or omit config.pervade to import an Ethereum chain",
         ));
     }
     if validators.len() > params::VALIDATORS_MAX {
         let reason = format!("{} validators; at most {} are allowed", validators.len(), params::VALIDATORS_MAX);
-        return Err(Refusal::new(path, reason));
+        return Err(FieldError::new(path, reason));
     }
     let (mut accounts, mut keys) = (BTreeMap::new(), BTreeMap::new());
     let mut total: u64 = 0;
     for (index, validator) in validators.iter().enumerate() {
-        let refuse = |field: &str, reason: String| Err(Refusal::new(format!("{path}[{index}].{field}"), reason));
+        let reject = |field: &str, reason: String| Err(FieldError::new(format!("{path}[{index}].{field}"), reason));
         if validator.account == Address::ZERO {
-            return refuse("account", "the zero address; name the account that votes for this validator".into());
+            return reject(
+                "account",
+                "must not be the zero address; specify the account that votes for this validator".into(),
+            );
         }
         if validator.account == params::SYSTEM_ACCOUNT || params::PRECOMPILE_ADDRESSES.contains(&validator.account) {
-            return refuse("account", format!("{} belongs to the protocol; name another account", validator.account));
+            return reject(
+                "account",
+                format!("{} is reserved by the protocol; use another account", validator.account),
+            );
         }
         if let Some(first) = accounts.insert(validator.account, index) {
-            return refuse("account", format!("already the account of validators[{first}]; each needs its own"));
+            return reject("account", format!("already the account of validators[{first}]; accounts must be unique"));
         }
         if let Err(reason) = check_public_key(&validator.public_key) {
-            return refuse("publicKey", reason);
+            return reject("publicKey", reason);
         }
         if let Some(first) = keys.insert(&validator.public_key, index) {
-            return refuse("publicKey", format!("already the key of validators[{first}]; each needs its own"));
+            return reject("publicKey", format!("already the key of validators[{first}]; keys must be unique"));
         }
         if validator.power == 0 {
-            return refuse("power", "zero; a validator has at least 1".into());
+            return reject("power", "must be at least 1".into());
         }
         match total.checked_add(validator.power) {
             Some(sum) if sum <= params::TOTAL_POWER_MAX => total = sum,
-            _ => return refuse("power", format!("the set's power exceeds {}; scale it down", params::TOTAL_POWER_MAX)),
+            _ => return reject("power", format!("the total power exceeds {}; scale it down", params::TOTAL_POWER_MAX)),
         }
     }
     Ok(())
@@ -71,14 +77,14 @@ pub(crate) fn check(validators: &[ValidatorConfig], path: &str) -> Result<(), Re
 fn check_public_key(key: &[u8]) -> Result<(), String> {
     if key.len() != params::PUBLIC_KEY_BYTES {
         return Err(format!(
-            "{} bytes; a compressed secp256k1 key has {} (as `pervade keys show` prints it)",
+            "{} bytes; a compressed secp256k1 key has {} (as printed by `pervade keys show`)",
             key.len(),
             params::PUBLIC_KEY_BYTES
         ));
     }
     k256::PublicKey::from_sec1_bytes(key)
         .map(|_| ())
-        .map_err(|_| "not a point of secp256k1; copy the key that `pervade keys show` prints".to_owned())
+        .map_err(|_| "not a point on secp256k1; copy the key that `pervade keys show` prints".to_owned())
 }
 
 #[cfg(test)]
@@ -87,9 +93,9 @@ mod tests {
     use alloy_primitives::hex;
     use pervade_light::encode_validator_set;
 
-    /// Version and number of validators.
+    /// The size of the version and the validator count.
     const HEADER_BYTES: usize = 5;
-    /// Account, public key and power of a validator.
+    /// The size of one validator's account, public key and power.
     const ENTRY_BYTES: usize = 61;
 
     fn set() -> Vec<ValidatorConfig> {
@@ -106,27 +112,27 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_read_as_it_was_written() {
+    fn validator_set_round_trips() {
         let bytes = encode_validator_set(&set());
         assert_eq!(bytes.len(), HEADER_BYTES + 2 * ENTRY_BYTES);
         assert_eq!(decode_validator_set(&bytes).unwrap(), set());
     }
 
     #[test]
-    fn whatever_else_the_bytes_are_they_are_refused() {
+    fn rejects_malformed_encodings() {
         let good = encode_validator_set(&set());
         let mut cases =
             vec![Vec::new(), vec![1, 0, 0, 0, 0], good[..good.len() - 1].to_vec(), [&good[..], &[0]].concat()];
         let mut version = good.clone();
         version[0] = 2;
-        let mut more = good.clone();
-        more[4] = 3;
-        let mut no_point = good.clone();
-        no_point[HEADER_BYTES + 20] = 9;
+        let mut wrong_count = good.clone();
+        wrong_count[4] = 3;
+        let mut invalid_point = good.clone();
+        invalid_point[HEADER_BYTES + 20] = 9;
         let mut unordered = good[..HEADER_BYTES].to_vec();
         unordered.extend(&good[HEADER_BYTES + ENTRY_BYTES..]);
         unordered.extend(&good[HEADER_BYTES..HEADER_BYTES + ENTRY_BYTES]);
-        cases.extend([version, more, no_point, unordered]);
+        cases.extend([version, wrong_count, invalid_point, unordered]);
         for bytes in cases {
             assert!(decode_validator_set(&bytes).is_err(), "{}", hex::encode(bytes));
         }

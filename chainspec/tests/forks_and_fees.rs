@@ -1,4 +1,4 @@
-//! Which rules hold for a block, and the fees it inherits.
+//! Tests of fork activation and of the fees that a block derives from its parent.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod network;
 
@@ -9,12 +9,12 @@ use network::{network, read};
 use pervade_chainspec::{BaseFeeRule, BlockForks, ChainSpec, params};
 use serde_json::{Value, json};
 
-/// Each fork three blocks after the one before, the merge by difficulty, later forks by time.
+/// Returns a chain with a fork every three blocks, a merge by total difficulty, and later forks by timestamp.
 fn chain() -> ChainSpec {
-    with(json!({}))
+    chain_with(json!({}))
 }
 
-fn with(config: Value) -> ChainSpec {
+fn chain_with(config: Value) -> ChainSpec {
     let mut all = json!({
         "chainId": 7, "homesteadBlock": 0, "eip150Block": 3, "eip155Block": 6, "eip158Block": 6, "byzantiumBlock": 9,
         "constantinopleBlock": 12, "petersburgBlock": 15, "istanbulBlock": 18, "muirGlacierBlock": 21,
@@ -37,7 +37,7 @@ fn with(config: Value) -> ChainSpec {
 }
 
 #[test]
-fn a_chain_without_forks_has_frontier_alone() {
+fn chain_without_forks_only_has_frontier() {
     let json = br#"{"config": {"chainId": 1}, "gasLimit": 5000, "difficulty": 1, "alloc": {}}"#;
     let spec = ChainSpec::from_json("test.json", json).unwrap();
     assert!(!spec.forks_at(u64::MAX, u64::MAX, false).is_active(EthereumHardfork::Homestead));
@@ -45,7 +45,7 @@ fn a_chain_without_forks_has_frontier_alone() {
 }
 
 #[test]
-fn constantinople_alone_has_net_gas_metering_until_petersburg() {
+fn constantinople_has_net_gas_metering_until_petersburg() {
     let spec = chain();
     assert!(!spec.forks_at(11, 110, false).has_net_gas_metering());
     assert!(spec.forks_at(12, 120, false).has_net_gas_metering());
@@ -53,7 +53,7 @@ fn constantinople_alone_has_net_gas_metering_until_petersburg() {
 }
 
 #[test]
-fn the_executor_sees_paris_by_difficulty_and_later_forks_only_after_it() {
+fn paris_activates_by_difficulty_and_gates_later_forks() {
     let spec = chain();
     let before = spec.forks_at(40, 500, false);
     let after = spec.forks_at(40, 500, true);
@@ -68,8 +68,8 @@ fn the_executor_sees_paris_by_difficulty_and_later_forks_only_after_it() {
 }
 
 #[test]
-fn the_dao_fork_happens_only_with_support() {
-    let dao = |support: bool| with(json!({"daoForkBlock": 2, "daoForkSupport": support}));
+fn dao_fork_requires_support_flag() {
+    let dao = |support: bool| chain_with(json!({"daoForkBlock": 2, "daoForkSupport": support}));
     let activation = |spec: &ChainSpec| spec.forks_at(2, 0, false).ethereum_fork_activation(EthereumHardfork::Dao);
     assert_eq!(activation(&dao(true)), ForkCondition::Block(2));
     assert_eq!(activation(&dao(false)), ForkCondition::Never);
@@ -92,8 +92,8 @@ fn blob_parameters_follow_the_schedule_and_the_fork() {
 }
 
 #[test]
-fn a_file_without_blob_schedule_has_mainnets() {
-    let spec = with(json!({"blobSchedule": null, "bpo1Time": null, "bpo2Time": null}));
+fn blob_schedule_defaults_to_mainnet() {
+    let spec = chain_with(json!({"blobSchedule": null, "bpo1Time": null, "bpo2Time": null}));
     let params = spec.forks_at(50, 480, true).blob_params().unwrap();
     assert_eq!((params.target_blob_count, params.max_blob_count, params.update_fraction), (6, 9, 5_007_716));
 }
@@ -103,7 +103,7 @@ fn parent(base_fee: Option<u64>, gas_used: u64, gas_limit: u64) -> Header {
 }
 
 #[test]
-fn base_fee_moves_as_eip_1559_says() {
+fn base_fee_follows_eip_1559() {
     let spec = chain();
     let london = spec.forks_at(27, 270, false);
     for (base_fee, gas_used, gas_limit, expected) in [
@@ -123,7 +123,7 @@ fn base_fee_moves_as_eip_1559_says() {
 }
 
 #[test]
-fn base_fee_begins_with_london() {
+fn base_fee_starts_with_london() {
     let spec = chain();
     assert_eq!(spec.next_base_fee(&parent(None, 0, 1_000_000), spec.forks_at(26, 260, false)), None);
     let first = spec.next_base_fee(&parent(None, 1_000_000, 1_000_000), spec.forks_at(27, 270, false));
@@ -174,18 +174,18 @@ fn excess_blob_gas_falls_by_the_childs_target() {
 #[test]
 fn excess_blob_gas_does_not_fall_while_blobs_are_below_the_reserve_price() {
     let spec = chain();
-    // Blob fee 1: the reserve is passed when 8192 * base fee > 131072, so from 17 wei on.
+    // With a blob fee of 1, the reserve price is higher once 8192 * base fee > 131072, that is, from 17 wei.
     let parent = |base_fee| blobs(10 * BLOB_GAS, 6 * BLOB_GAS, base_fee);
     assert_eq!(next_excess(&spec, &parent(16), 480), Some(10 * BLOB_GAS));
     assert_eq!(next_excess(&spec, &parent(17), 480), Some(12 * BLOB_GAS));
     assert_eq!(next_excess(&spec, &parent(17), 479), Some(10 * BLOB_GAS));
     assert_eq!(next_excess(&spec, &parent(17), 510), Some(12 * BLOB_GAS));
-    // Below the target nothing is left over, whatever the price.
+    // Below the target there is no excess, regardless of the price.
     assert_eq!(next_excess(&spec, &blobs(0, 5 * BLOB_GAS, 1_000), 480), Some(0));
 }
 
 #[test]
-fn a_schedule_may_be_seen_from_any_block() {
+fn schedule_handles_maximum_block_number_and_timestamp() {
     let spec = chain();
     let forks: BlockForks<'_> = spec.forks_at(u64::MAX, u64::MAX, true);
     assert!(forks.is_active(EthereumHardfork::Osaka));

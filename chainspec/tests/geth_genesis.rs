@@ -1,4 +1,4 @@
-//! Genesis files as geth reads them: block 0 has the hash that other clients computed.
+//! Tests that geth genesis files produce the same genesis hash as in other clients.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_consensus::BlockHeader;
 use alloy_primitives::{Address, B256, U256, address, b256};
@@ -51,14 +51,14 @@ fn osaka_genesis_has_the_known_hash() {
 }
 
 #[test]
-fn a_written_genesis_reads_back_as_the_same_block() {
+fn serialized_genesis_has_the_same_hash() {
     let spec = read(include_str!("genesis/osaka.json"));
     let written = serde_json::to_vec(spec.genesis()).unwrap();
     assert_eq!(ChainSpec::from_json("again", &written).unwrap().genesis_hash(), spec.genesis_hash());
 }
 
 #[test]
-fn a_genesis_that_alloy_parsed_is_the_same_block() {
+fn genesis_parsed_by_alloy_has_the_same_hash() {
     let json = include_str!("genesis/osaka.json");
     let parsed = ChainSpec::from_genesis(serde_json::from_str(json).unwrap(), None).unwrap();
     assert_eq!(parsed.genesis_hash(), read(json).genesis_hash());
@@ -68,7 +68,7 @@ fn minimal() -> Value {
     json!({"config": {"chainId": 5}, "gasLimit": "0x2fefd8", "difficulty": "0x20000", "alloc": {}})
 }
 
-fn with(changes: Value) -> ChainSpec {
+fn minimal_with(changes: Value) -> ChainSpec {
     let mut genesis = minimal();
     for (key, value) in changes.as_object().unwrap() {
         genesis[key] = value.clone();
@@ -79,11 +79,11 @@ fn with(changes: Value) -> ChainSpec {
 #[test]
 fn decimal_and_hexadecimal_quantities_are_the_same() {
     let account = address!("00000000000000000000000000000000000000aa");
-    let hexadecimal = with(json!({
+    let hexadecimal = minimal_with(json!({
         "gasLimit": "0x5f5e100", "nonce": "0x2a", "timestamp": "0x10",
         "alloc": {"0x00000000000000000000000000000000000000aa": {"balance": "0x64", "nonce": "0x1"}}
     }));
-    let decimal = with(json!({
+    let decimal = minimal_with(json!({
         "gasLimit": 100_000_000, "nonce": "42", "timestamp": 16,
         "alloc": {"00000000000000000000000000000000000000AA": {"balance": "100", "nonce": 1}}
     }));
@@ -99,12 +99,12 @@ fn null_counts_as_absent() {
         "alloc": {"00000000000000000000000000000000000000aa": {"balance": "0x1", "code": null, "storage": null}}
     });
     let without = json!({"alloc": {"00000000000000000000000000000000000000aa": {"balance": "0x1"}}});
-    assert_eq!(with(nulls).genesis_hash(), with(without).genesis_hash());
+    assert_eq!(minimal_with(nulls).genesis_hash(), minimal_with(without).genesis_hash());
 }
 
 #[test]
-fn what_geth_ignores_is_ignored() {
-    let spec = with(json!({
+fn ignores_fields_that_geth_ignores() {
+    let spec = minimal_with(json!({
         "config": {"chainId": 5, "ethash": {}, "clique": {"period": 15, "epoch": 30000}, "eip150Hash": "0x00", "note": 1},
         "gasUsed": "0x0", "comment": "hello",
         "alloc": {"00000000000000000000000000000000000000aa": {"balance": "0x1", "secretKey": "0xzz"}}
@@ -119,20 +119,20 @@ fn a_total_difficulty_beyond_64_bits_keeps_its_digits() {
         .replace("\"chainId\":5", "\"chainId\":5,\"terminalTotalDifficulty\":58750000000000000000001");
     let expected = U256::from(58_750_000_000_000_000_000_001_u128);
     assert_eq!(read(&json).terminal_total_difficulty(), Some(expected));
-    let quoted = with(json!({"config": {"chainId": 5, "terminalTotalDifficulty": "58750000000000000000001"}}));
+    let quoted = minimal_with(json!({"config": {"chainId": 5, "terminalTotalDifficulty": "58750000000000000000001"}}));
     assert_eq!(quoted.terminal_total_difficulty(), Some(expected));
 }
 
 #[test]
-fn a_passed_total_difficulty_without_its_value_is_zero() {
-    let spec = with(json!({"config": {"chainId": 5, "terminalTotalDifficultyPassed": true}}));
+fn passed_terminal_total_difficulty_defaults_to_zero() {
+    let spec = minimal_with(json!({"config": {"chainId": 5, "terminalTotalDifficultyPassed": true}}));
     assert_eq!(spec.terminal_total_difficulty(), Some(U256::ZERO));
-    assert_eq!(with(json!({})).terminal_total_difficulty(), None);
+    assert_eq!(minimal_with(json!({})).terminal_total_difficulty(), None);
 }
 
 #[test]
 fn short_and_unprefixed_storage_is_padded_on_the_left() {
-    let spec = with(json!({"alloc": {"aa000000000000000000000000000000000000aa": {
+    let spec = minimal_with(json!({"alloc": {"aa000000000000000000000000000000000000aa": {
         "balance": "0x0", "storage": {"0x01": "0x02", "03": "0x0000000000000000000000000000000000000000000000000000000000000004", "5": ""}
     }}}));
     let account = &spec.genesis().alloc[&address!("aa000000000000000000000000000000000000aa")];
@@ -142,7 +142,7 @@ fn short_and_unprefixed_storage_is_padded_on_the_left() {
 }
 
 #[test]
-fn base_fee_of_a_london_genesis_is_a_gwei_unless_the_file_says_otherwise() {
+fn london_base_fee_defaults_to_one_gwei() {
     let forks = |extra: Value| {
         let mut genesis: Value = serde_json::from_str(include_str!("genesis/london.json")).unwrap();
         genesis["baseFeePerGas"] = extra;
@@ -150,23 +150,23 @@ fn base_fee_of_a_london_genesis_is_a_gwei_unless_the_file_says_otherwise() {
     };
     assert_eq!(forks(Value::Null), Some(params::INITIAL_BASE_FEE));
     assert_eq!(forks(json!("0x0")), Some(0));
-    assert_eq!(with(json!({"baseFeePerGas": "0x7"})).genesis_header().base_fee_per_gas, None);
+    assert_eq!(minimal_with(json!({"baseFeePerGas": "0x7"})).genesis_header().base_fee_per_gas, None);
 }
 
 #[test]
-fn a_chain_without_validators_gives_the_fees_to_whom_the_block_says() {
+fn beneficiary_is_the_proposer_without_pervade_section() {
     let proposer = Address::repeat_byte(7);
-    assert_eq!(with(json!({})).beneficiary(proposer), proposer);
+    assert_eq!(minimal_with(json!({})).beneficiary(proposer), proposer);
 }
 
 #[test]
-fn a_missing_file_is_an_error_that_names_it() {
+fn missing_file_error_names_the_file() {
     let error = ChainSpec::read("no/such/genesis.json".as_ref()).unwrap_err().to_string();
     assert!(error.starts_with("cannot read no/such/genesis.json: "), "{error}");
 }
 
 #[test]
-fn a_file_is_read_from_disk() {
+fn reads_file_from_disk() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), minimal().to_string()).unwrap();
     assert_eq!(ChainSpec::read(file.path()).unwrap().chain_id(), 5);

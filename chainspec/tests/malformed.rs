@@ -1,9 +1,9 @@
-//! Malformed geth genesis files: each is refused with the path of the field and a reason, never a panic.
+//! Tests that malformed geth genesis files are rejected with a field path and a reason, without panicking.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-mod refusal;
+mod rejection;
 
 use pervade_chainspec::ChainSpec;
-use refusal::{assert_refused, changed};
+use rejection::{assert_rejected, with_field};
 use serde_json::{Value, json};
 
 fn geth() -> Value {
@@ -24,7 +24,7 @@ fn geth() -> Value {
 }
 
 #[test]
-fn what_is_no_json_object_is_refused() {
+fn rejects_input_that_is_not_a_json_object() {
     for (json, reason) in [
         (&b""[..], "EOF while parsing"),
         (b"{", "EOF while parsing"),
@@ -38,16 +38,16 @@ fn what_is_no_json_object_is_refused() {
         (b"12", "expected an object, found 12"),
         (b"{\"config\": nul}", "expected ident"),
     ] {
-        assert_refused(json, "JSON", reason);
+        assert_rejected(json, "JSON", reason);
     }
-    // A long value is not repeated whole.
+    // The error message truncates long values.
     let long = format!("[{}]", "1,".repeat(100_000) + "1");
     let error = ChainSpec::from_json("test.json", long.as_bytes()).unwrap_err().to_string();
     assert!(error.len() < 200, "{} bytes", error.len());
 }
 
 #[test]
-fn malformed_genesis_fields_are_refused() {
+fn rejects_malformed_genesis_fields() {
     let account = "/alloc/00000000000000000000000000000000000000aa";
     let path = |rest: &str| format!("alloc.00000000000000000000000000000000000000aa{rest}");
     let two = json!({"balance": "0x1", "storage": {"0x1": "0x1", "0x01": "0x2"}});
@@ -59,7 +59,7 @@ fn malformed_genesis_fields_are_refused() {
         ("/difficulty".into(), None, "difficulty".into(), "required, but missing"),
         ("/alloc".into(), None, "alloc".into(), "required, but missing"),
         ("/alloc".into(), Some(json!("0x")), "alloc".into(), "expected an object"),
-        ("/gasLimit".into(), Some(json!("0x0")), "gasLimit".into(), "zero: no transaction would fit"),
+        ("/gasLimit".into(), Some(json!("0x0")), "gasLimit".into(), "no transaction would fit"),
         ("/gasLimit".into(), Some(json!("0x10000000000000000")), "gasLimit".into(), "exceeds 18446744073709551615"),
         ("/gasLimit".into(), Some(json!(-1)), "gasLimit".into(), "expected a whole number"),
         ("/gasLimit".into(), Some(json!(1.5)), "gasLimit".into(), "expected a whole number"),
@@ -75,10 +75,10 @@ fn malformed_genesis_fields_are_refused() {
         ("/extraData".into(), Some(json!("0x1")), "extraData".into(), "an odd number of hex digits (1)"),
         ("/extraData".into(), Some(json!("0xzz")), "extraData".into(), "expected hexadecimal bytes"),
         ("/extraData".into(), Some(json!(7)), "extraData".into(), "expected a string of hexadecimal digits"),
-        ("/mixHash".into(), Some(json!("0x00")), "mixHash".into(), "1 bytes; 32 are needed"),
+        ("/mixHash".into(), Some(json!("0x00")), "mixHash".into(), "1 bytes; expected 32"),
         ("/coinbase".into(), Some(json!("0x00")), "coinbase".into(), "2 hex digits instead of 40"),
         ("/coinbase".into(), Some(json!("alice")), "coinbase".into(), "not an address"),
-        ("/parentHash".into(), Some(json!("0x")), "parentHash".into(), "0 bytes; 32 are needed"),
+        ("/parentHash".into(), Some(json!("0x")), "parentHash".into(), "0 bytes; expected 32"),
         ("/number".into(), Some(json!("0x1")), "number".into(), "the genesis block is block 0"),
         ("/gasUsed".into(), Some(json!("0x5208")), "gasUsed".into(), "runs no transactions"),
         ("/baseFeePerGas".into(), Some(json!("0x10000000000000000")), "baseFeePerGas".into(), "64 bits"),
@@ -102,25 +102,26 @@ fn malformed_genesis_fields_are_refused() {
         ),
         (account.into(), Some(two), path(".storage.0x1"), "appears twice; keep one"),
     ] {
-        assert_refused(&changed(geth(), &pointer, value), &field, reason);
+        assert_rejected(&with_field(geth(), &pointer, value), &field, reason);
     }
 }
 
 #[test]
-fn an_account_in_two_spellings_is_refused() {
-    let genesis = changed(geth(), "/alloc/0x00000000000000000000000000000000000000AA", Some(json!({"balance": "0x2"})));
-    assert_refused(&genesis, "alloc.0x00000000000000000000000000000000000000AA", "appears twice; merge the two");
+fn rejects_duplicate_account_with_different_spelling() {
+    let genesis =
+        with_field(geth(), "/alloc/0x00000000000000000000000000000000000000AA", Some(json!({"balance": "0x2"})));
+    assert_rejected(&genesis, "alloc.0x00000000000000000000000000000000000000AA", "appears twice; merge the two");
 }
 
 #[test]
-fn a_field_that_appears_twice_is_refused() {
+fn rejects_duplicate_field() {
     let json = geth().to_string().replace("\"chainId\":5", "\"chainId\":5,\"chainId\":6");
-    assert_refused(json.as_bytes(), "config.chainId", "appears twice");
+    assert_rejected(json.as_bytes(), "config.chainId", "appears twice");
 }
 
 #[test]
-fn malformed_configurations_are_refused() {
-    let later = "not a fork that this version knows";
+fn rejects_malformed_configurations() {
+    let unsupported = "unsupported fork";
     for (pointer, value, field, reason) in [
         ("/config/chainId", None, "config.chainId", "required, but missing"),
         ("/config/chainId", Some(json!("mainnet")), "config.chainId", "expected a whole number"),
@@ -134,22 +135,32 @@ fn malformed_configurations_are_refused() {
             "expected a whole number",
         ),
         ("/config/depositContractAddress", Some(json!("0x1")), "config.depositContractAddress", "not an address"),
-        ("/config/amsterdamTime", Some(json!(50)), "config.amsterdamTime", later),
-        ("/config/bpo6Time", Some(json!(50)), "config.bpo6Time", later),
-        ("/config/londonblockBlock", Some(json!(0)), "config.londonblockBlock", later),
-        ("/config/verkleTime", Some(json!(0)), "config.verkleTime", later),
+        ("/config/amsterdamTime", Some(json!(50)), "config.amsterdamTime", unsupported),
+        ("/config/bpo6Time", Some(json!(50)), "config.bpo6Time", unsupported),
+        ("/config/londonblockBlock", Some(json!(0)), "config.londonblockBlock", unsupported),
+        ("/config/verkleTime", Some(json!(0)), "config.verkleTime", unsupported),
         ("/config/enableVerkleAtGenesis", Some(json!(true)), "config.enableVerkleAtGenesis", "only Merkle Patricia"),
         ("/config/blobSchedule", Some(json!(1)), "config.blobSchedule", "expected an object"),
-        ("/config/blobSchedule/tokyo", Some(json!({})), "config.blobSchedule.tokyo", "unknown fork; known are cancun"),
+        (
+            "/config/blobSchedule/tokyo",
+            Some(json!({})),
+            "config.blobSchedule.tokyo",
+            "unknown fork; expected one of cancun",
+        ),
         ("/config/blobSchedule/prague", None, "config.blobSchedule.prague", "required, since config.pragueTime is set"),
         ("/config/bpo1Time", Some(json!(50)), "config.blobSchedule.bpo1", "required, since config.bpo1Time is set"),
         ("/config/blobSchedule/osaka/max", None, "config.blobSchedule.osaka.max", "required, but missing"),
-        ("/config/blobSchedule/osaka/max", Some(json!(0)), "config.blobSchedule.osaka.max", "allowed are 1 to 65536"),
+        (
+            "/config/blobSchedule/osaka/max",
+            Some(json!(0)),
+            "config.blobSchedule.osaka.max",
+            "must be between 1 and 65536",
+        ),
         (
             "/config/blobSchedule/osaka/max",
             Some(json!(65_537)),
             "config.blobSchedule.osaka.max",
-            "allowed are 1 to 65536",
+            "must be between 1 and 65536",
         ),
         (
             "/config/blobSchedule/osaka/target",
@@ -164,12 +175,12 @@ fn malformed_configurations_are_refused() {
             "the blob fee divides by it",
         ),
     ] {
-        assert_refused(&changed(geth(), pointer, value), field, reason);
+        assert_rejected(&with_field(geth(), pointer, value), field, reason);
     }
 }
 
 #[test]
-fn forks_out_of_order_or_with_gaps_are_refused() {
+fn rejects_forks_out_of_order_or_with_gaps() {
     for (pointer, value, field, reason) in [
         ("/config/byzantiumBlock", None, "config.constantinopleBlock", "set config.byzantiumBlock too"),
         ("/config/londonBlock", None, "config.shanghaiTime", "set config.londonBlock too"),
@@ -186,7 +197,7 @@ fn forks_out_of_order_or_with_gaps_are_refused() {
         ("/config/bpo1Time", Some(json!(39)), "config.bpo1Time", "time 39 comes before config.osakaTime at 40"),
         ("/config/eip158Block", Some(json!(1)), "config.byzantiumBlock", "comes before config.eip158Block at 1"),
     ] {
-        assert_refused(&changed(geth(), pointer, value), field, reason);
+        assert_rejected(&with_field(geth(), pointer, value), field, reason);
     }
     let mut genesis = geth();
     for fork in [
@@ -200,5 +211,5 @@ fn forks_out_of_order_or_with_gaps_are_refused() {
     ] {
         genesis["config"][fork] = json!(3);
     }
-    assert_refused(genesis.to_string().as_bytes(), "config.eip158Block", "differs from config.eip155Block");
+    assert_rejected(genesis.to_string().as_bytes(), "config.eip158Block", "differs from config.eip155Block");
 }

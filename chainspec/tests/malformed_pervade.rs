@@ -1,65 +1,65 @@
-//! Malformed Pervade networks: each is refused with the path of the field and a reason, never a panic.
+//! Tests that malformed Pervade genesis files are rejected with a field path and a reason, without panicking.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod network;
-mod refusal;
+mod rejection;
 
 use network::{KEYS, network, pervade_json};
 use pervade_chainspec::params;
-use refusal::{assert_refused, changed};
+use rejection::{assert_rejected, with_field};
 use serde_json::{Value, json};
 
 #[test]
-fn malformed_pervade_sections_are_refused() {
+fn rejects_malformed_pervade_sections() {
     let validators = "config.pervade.validators";
     let at = |rest: &str| format!("{validators}{rest}");
     let validator = |account: &str, key: &str| json!({"account": account, "publicKey": key});
     let account = "0x00000000000000000000000000000000000000b1";
-    let one = |validator: Value| Some(json!([validator]));
+    let single = |validator: Value| Some(json!([validator]));
     let a = validator(account, KEYS[0]);
     for (field, value, path, reason) in [
         ("validators", None, validators.to_owned(), "required, but missing"),
         ("validators", Some(json!({})), validators.into(), "expected an array"),
-        ("validators", Some(json!([])), validators.into(), "no validators; name at least one"),
+        ("validators", Some(json!([])), validators.into(), "no validators; specify at least one"),
         ("validators", Some(json!([1])), at("[0]"), "expected an object, found 1"),
-        ("validators", one(json!({"publicKey": KEYS[0]})), at("[0].account"), "required, but missing"),
-        ("validators", one(json!({"account": account})), at("[0].publicKey"), "required, but missing"),
+        ("validators", single(json!({"publicKey": KEYS[0]})), at("[0].account"), "required, but missing"),
+        ("validators", single(json!({"account": account})), at("[0].publicKey"), "required, but missing"),
         (
             "validators",
-            one(validator("0x0000000000000000000000000000000000000000", KEYS[0])),
+            single(validator("0x0000000000000000000000000000000000000000", KEYS[0])),
             at("[0].account"),
             "the zero address",
         ),
         (
             "validators",
-            one(validator("0x0000000000000000000000000000000000007101", KEYS[0])),
+            single(validator("0x0000000000000000000000000000000000007101", KEYS[0])),
             at("[0].account"),
-            "belongs to the protocol",
+            "is reserved by the protocol",
         ),
         (
             "validators",
-            one(validator(&params::SYSTEM_ACCOUNT.to_string(), KEYS[0])),
+            single(validator(&params::SYSTEM_ACCOUNT.to_string(), KEYS[0])),
             at("[0].account"),
-            "belongs to the protocol",
+            "is reserved by the protocol",
         ),
         (
             "validators",
-            one(validator(account, "0x")),
+            single(validator(account, "0x")),
             at("[0].publicKey"),
             "0 bytes; a compressed secp256k1 key has 33",
         ),
         (
             "validators",
-            one(validator(account, &format!("04{}", &KEYS[0][2..]))),
+            single(validator(account, &format!("04{}", &KEYS[0][2..]))),
             at("[0].publicKey"),
-            "not a point of secp256k1",
+            "not a point on secp256k1",
         ),
         (
             "validators",
-            one(validator(account, &format!("02{}", "ff".repeat(32)))),
+            single(validator(account, &format!("02{}", "ff".repeat(32)))),
             at("[0].publicKey"),
-            "not a point of secp256k1",
+            "not a point on secp256k1",
         ),
-        ("validators", one(validator(account, "key")), at("[0].publicKey"), "hex digits"),
+        ("validators", single(validator(account, "key")), at("[0].publicKey"), "hex digits"),
         (
             "validators",
             Some(json!([a, {"account": account, "publicKey": KEYS[1]}])),
@@ -74,27 +74,27 @@ fn malformed_pervade_sections_are_refused() {
         ),
         (
             "validators",
-            one(json!({"account": account, "publicKey": KEYS[0], "power": 0})),
+            single(json!({"account": account, "publicKey": KEYS[0], "power": 0})),
             at("[0].power"),
-            "zero; a validator has at least 1",
+            "must be at least 1",
         ),
         (
             "validators",
-            one(json!({"account": account, "publicKey": KEYS[0], "power": params::TOTAL_POWER_MAX + 1})),
+            single(json!({"account": account, "publicKey": KEYS[0], "power": params::TOTAL_POWER_MAX + 1})),
             at("[0].power"),
             "scale it down",
         ),
         (
             "validators",
-            one(json!({"account": account, "publicKey": KEYS[0], "pwer": 1})),
+            single(json!({"account": account, "publicKey": KEYS[0], "pwer": 1})),
             at("[0].pwer"),
-            "unknown field; known are account, publicKey, power",
+            "unknown field; expected one of account, publicKey, power",
         ),
         (
             "blockPeriod",
             Some(json!(500)),
             "config.pervade.blockPeriod".into(),
-            "unknown field; known are validators, blockPeriodMs",
+            "unknown field; expected one of validators, blockPeriodMs",
         ),
         ("blockPeriodMs", Some(json!(60_001)), "config.pervade.blockPeriodMs".into(), "at most 60000"),
         ("blockPeriodMs", Some(json!("fast")), "config.pervade.blockPeriodMs".into(), "expected a whole number"),
@@ -105,8 +105,8 @@ fn malformed_pervade_sections_are_refused() {
             "config.pervade.emptyBlockPeriodMs".into(),
             "below blockPeriodMs of 500",
         ),
-        ("gasLimit", Some(json!(29_999_999)), "config.pervade.gasLimit".into(), "allowed are 30000000 to 10000000000"),
-        ("gasLimit", Some(json!(10_000_000_001_u64)), "config.pervade.gasLimit".into(), "allowed are 30000000"),
+        ("gasLimit", Some(json!(29_999_999)), "config.pervade.gasLimit".into(), "between 30000000 and 10000000000"),
+        ("gasLimit", Some(json!(10_000_000_001_u64)), "config.pervade.gasLimit".into(), "must be between 30000000"),
         (
             "gasLimit",
             Some(json!(199_999_999)),
@@ -117,13 +117,13 @@ fn malformed_pervade_sections_are_refused() {
             "transactionGasLimit",
             Some(json!(params::TRANSACTION_GAS_MAX - 1)),
             "config.pervade.transactionGasLimit".into(),
-            "allowed are 16777216 to 1000000000",
+            "must be between 16777216 and 1000000000",
         ),
         (
             "transactionGasLimit",
             Some(json!(params::TRANSACTION_GAS_LIMIT_MAX + 1)),
             "config.pervade.transactionGasLimit".into(),
-            "allowed are 16777216 to 1000000000",
+            "must be between 16777216 and 1000000000",
         ),
         (
             "transactionGasLimit",
@@ -131,14 +131,14 @@ fn malformed_pervade_sections_are_refused() {
             "config.pervade.transactionGasLimit".into(),
             "above the gasLimit of 200000000",
         ),
-        ("systemGasSharePercent", Some(json!(4)), "config.pervade.systemGasSharePercent".into(), "allowed are 5 to 40"),
+        ("systemGasSharePercent", Some(json!(4)), "config.pervade.systemGasSharePercent".into(), "between 5 and 40"),
         (
             "systemGasSharePercent",
             Some(json!(41)),
             "config.pervade.systemGasSharePercent".into(),
-            "allowed are 5 to 40",
+            "must be between 5 and 40",
         ),
-        ("permissions", Some(json!("maybe")), "config.pervade.permissions".into(), "known are off, on"),
+        ("permissions", Some(json!("maybe")), "config.pervade.permissions".into(), "expected one of off, on"),
         ("permissions", Some(json!(true)), "config.pervade.permissions".into(), "expected a string"),
         ("permissions", Some(json!("on")), "config.pervade.permissions".into(), "add \"governance\""),
         ("baseFee", Some(json!("zero")), "config.pervade.baseFee".into(), "expected an object"),
@@ -147,7 +147,7 @@ fn malformed_pervade_sections_are_refused() {
             "baseFee",
             Some(json!({"kind": "free"})),
             "config.pervade.baseFee.kind".into(),
-            "known are dynamic, fixed, zero",
+            "expected one of dynamic, fixed, zero",
         ),
         ("baseFee", Some(json!({"kind": "fixed"})), "config.pervade.baseFee.value".into(), "required, but missing"),
         (
@@ -160,7 +160,7 @@ fn malformed_pervade_sections_are_refused() {
             "baseFee",
             Some(json!({"kind": "zero", "minimum": 1})),
             "config.pervade.baseFee.minimum".into(),
-            "unknown field; known are kind",
+            "unknown field; expected one of kind",
         ),
         (
             "baseFee",
@@ -179,19 +179,19 @@ fn malformed_pervade_sections_are_refused() {
             "precompiles",
             Some(json!({"oracle": {"block": 1}})),
             "config.pervade.precompiles.oracle".into(),
-            "unknown field; known are things",
+            "unknown field; expected one of things",
         ),
         (
             "precompiles",
             Some(json!({"things": {}})),
             "config.pervade.precompiles.things".into(),
-            "give either block or time",
+            "specify either block or time",
         ),
         (
             "precompiles",
             Some(json!({"things": {"block": 1, "time": 2}})),
             "config.pervade.precompiles.things".into(),
-            "give either block or time",
+            "specify either block or time",
         ),
         (
             "precompiles",
@@ -201,9 +201,9 @@ fn malformed_pervade_sections_are_refused() {
         ),
         (
             "beneficiary",
-            Some(json!({"kind": "nobody"})),
+            Some(json!({"kind": "unknown"})),
             "config.pervade.beneficiary.kind".into(),
-            "known are proposer, fixed",
+            "expected one of proposer, fixed",
         ),
         (
             "beneficiary",
@@ -224,15 +224,15 @@ fn malformed_pervade_sections_are_refused() {
             "unknown field",
         ),
     ] {
-        let genesis = changed(pervade_json(network()), &format!("/config/pervade/{field}"), value);
-        assert_refused(&genesis, &path, reason);
+        let genesis = with_field(pervade_json(network()), &format!("/config/pervade/{field}"), value);
+        assert_rejected(&genesis, &path, reason);
     }
-    let genesis = changed(pervade_json(network()), "/config/pervade", Some(json!("yes")));
-    assert_refused(&genesis, "config.pervade", "expected an object, found \"yes\"");
+    let genesis = with_field(pervade_json(network()), "/config/pervade", Some(json!("yes")));
+    assert_rejected(&genesis, "config.pervade", "expected an object, found \"yes\"");
 }
 
 #[test]
-fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
+fn rejects_genesis_inconsistent_with_pervade_section() {
     let alloc = |address: &str| format!("/alloc/0x{address}");
     let (beacon, history) = ("000f3df6d732807ef1319fb7b8bb8522d0beac02", "0000f90827f1c53a10cb7a02335b175320002935");
     let (withdrawals, consolidations) =
@@ -245,9 +245,9 @@ fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
             "/config/chainId".to_owned(),
             Some(json!(0)),
             "config.chainId".to_owned(),
-            "allowed are 1 to 9223372036854775771",
+            "must be between 1 and 9223372036854775771",
         ),
-        ("/config/chainId".into(), Some(json!(params::CHAIN_ID_MAX + 1)), "config.chainId".into(), "allowed are 1 to"),
+        ("/config/chainId".into(), Some(json!(params::CHAIN_ID_MAX + 1)), "config.chainId".into(), "between 1 and"),
         ("/config/terminalTotalDifficulty".into(), None, "config.terminalTotalDifficulty".into(), "must be 0"),
         (
             "/config/terminalTotalDifficulty".into(),
@@ -281,7 +281,12 @@ fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
             "extraData".into(),
             "must be the hash of config.pervade.validators; set it to 0x",
         ),
-        ("/baseFeePerGas".into(), Some(json!("0x1")), "baseFeePerGas".into(), "at odds with config.pervade.baseFee"),
+        (
+            "/baseFeePerGas".into(),
+            Some(json!("0x1")),
+            "baseFeePerGas".into(),
+            "inconsistent with config.pervade.baseFee",
+        ),
         (
             "/baseFeePerGas".into(),
             Some(json!(params::BASE_FEE_MAX + 1)),
@@ -300,7 +305,7 @@ fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
             alloc(history),
             Some(json!({"balance": "0x0", "code": "0x00"})),
             format!("alloc.0x{history}"),
-            "give the account that code",
+            "set the account's code to that contract",
         ),
         (
             format!("{}/storage", alloc(&governance)),
@@ -315,7 +320,7 @@ fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
             alloc(things),
             None,
             format!("alloc.0x{things}"),
-            "must have the code 0x5f5ffd; `pervade genesis new` writes it",
+            "must have the code 0x5f5ffd; `pervade genesis new` generates it",
         ),
         (
             alloc(things),
@@ -337,6 +342,6 @@ fn a_pervade_genesis_at_odds_with_its_section_is_refused() {
         ),
         (alloc(&system), Some(json!({"balance": "0x0", "code": "0x00"})), format!("alloc.0x{system}"), "without code"),
     ] {
-        assert_refused(&changed(pervade_json(network()), &pointer, value), &field, reason);
+        assert_rejected(&with_field(pervade_json(network()), &pointer, value), &field, reason);
     }
 }

@@ -1,4 +1,4 @@
-//! Whatever stands in a genesis file, the answer is a chain or an error that names a field.
+//! Property tests: any input yields either a chain specification or an error that names a field.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod network;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 fn read(json: &[u8]) -> Result<(), TestCaseError> {
     match ChainSpec::from_json("test.json", json) {
         Ok(spec) => {
-            // A chain that was accepted answers without panicking too.
+            // Querying an accepted specification must not panic either.
             for number in [0, 1, u64::MAX] {
                 let forks = spec.forks_at(number, number, true);
                 let _ = (forks.is_active(EthereumHardfork::Osaka), spec.next_base_fee(spec.genesis_header(), forks));
@@ -30,7 +30,7 @@ fn genesis() -> Value {
     genesis
 }
 
-/// Every JSON pointer of the genesis.
+/// Collects the JSON pointer of every value in the genesis.
 fn pointers(value: &Value, at: &str, found: &mut Vec<String>) {
     found.push(at.to_owned());
     match value {
@@ -81,7 +81,7 @@ proptest! {
     }
 
     #[test]
-    fn cut_anywhere(at in any::<prop::sample::Index>()) {
+    fn truncated_anywhere(at in any::<prop::sample::Index>()) {
         let json = genesis().to_string().into_bytes();
         read(&json[..at.index(json.len())])?;
     }
@@ -93,7 +93,7 @@ proptest! {
 }
 
 #[test]
-fn deep_nesting_is_refused() {
+fn rejects_deep_nesting() {
     let json = "[".repeat(1_000_000);
     read(json.as_bytes()).unwrap();
     let json = format!("{{\"config\":{}", "{\"a\":".repeat(1_000_000));

@@ -1,4 +1,4 @@
-//! New Pervade networks: what the builder writes is accepted, and every limit holds at its edge.
+//! Tests that generated Pervade genesis files are valid and that every limit is enforced at its boundary.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod network;
 
@@ -12,7 +12,7 @@ use pervade_chainspec::{
 use serde_json::json;
 
 #[test]
-fn a_new_network_is_accepted_and_reads_back_as_built() {
+fn new_network_is_valid_and_round_trips() {
     let mut network = network();
     network.permissions = PermissionRule::On;
     network.precompiles.things = Activation::Block(7);
@@ -47,7 +47,7 @@ fn the_genesis_header_has_the_fields_of_osaka() {
 }
 
 #[test]
-fn the_section_may_leave_out_what_has_a_default() {
+fn omitted_fields_use_defaults() {
     let mut genesis = pervade_json(network());
     genesis["config"]["pervade"] = json!({"validators": [{"account": validator(0).account, "publicKey": KEYS[0]}]});
     let spec = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap();
@@ -71,8 +71,8 @@ fn a_missing_base_fee_follows_the_rule() {
     }
 }
 
-/// Accepted at the edge; refused one past it with the field's name.
-fn assert_edges(field: &str, change: impl Fn(&mut NetworkParams, u64), inside: [u64; 2], outside: &[u64]) {
+/// Asserts that the `inside` values are accepted and that the `outside` values are rejected with the field's name.
+fn assert_boundaries(field: &str, change: impl Fn(&mut NetworkParams, u64), inside: [u64; 2], outside: &[u64]) {
     for value in inside {
         let mut network = network();
         change(&mut network, value);
@@ -87,9 +87,9 @@ fn assert_edges(field: &str, change: impl Fn(&mut NetworkParams, u64), inside: [
 }
 
 #[test]
-fn limits_hold_at_the_edge_and_one_past_it() {
+fn limits_are_enforced_at_their_boundaries() {
     use params::*;
-    assert_edges(
+    assert_boundaries(
         "config.pervade.gasLimit",
         |n, v| n.gas_limit = v,
         [GAS_LIMIT_MIN, GAS_LIMIT_MAX],
@@ -99,37 +99,37 @@ fn limits_hold_at_the_edge_and_one_past_it() {
         network.block_period_ms = value;
         network.empty_block_period_ms = 0;
     };
-    assert_edges("config.pervade.blockPeriodMs", both, [0, BLOCK_PERIOD_MS_MAX], &[BLOCK_PERIOD_MS_MAX + 1]);
+    assert_boundaries("config.pervade.blockPeriodMs", both, [0, BLOCK_PERIOD_MS_MAX], &[BLOCK_PERIOD_MS_MAX + 1]);
     let empty = |network: &mut NetworkParams, value| network.empty_block_period_ms = value;
     let inside = [BLOCK_PERIOD_MS_DEFAULT, EMPTY_BLOCK_PERIOD_MS_MAX];
     let outside = [BLOCK_PERIOD_MS_DEFAULT - 1, EMPTY_BLOCK_PERIOD_MS_MAX + 1];
-    assert_edges("config.pervade.emptyBlockPeriodMs", empty, inside, &outside);
+    assert_boundaries("config.pervade.emptyBlockPeriodMs", empty, inside, &outside);
     let share = |network: &mut NetworkParams, value| network.system_gas_share_percent = value;
     let (min, max) = (SYSTEM_GAS_SHARE_PERCENT_MIN, SYSTEM_GAS_SHARE_PERCENT_MAX);
-    assert_edges("config.pervade.systemGasSharePercent", share, [min, max], &[min - 1, max + 1]);
+    assert_boundaries("config.pervade.systemGasSharePercent", share, [min, max], &[min - 1, max + 1]);
     let fixed = |network: &mut NetworkParams, value| network.base_fee = BaseFeeRule::Fixed { value };
-    assert_edges("config.pervade.baseFee.value", fixed, [1, BASE_FEE_MAX], &[0, BASE_FEE_MAX + 1]);
+    assert_boundaries("config.pervade.baseFee.value", fixed, [1, BASE_FEE_MAX], &[0, BASE_FEE_MAX + 1]);
     let minimum = |network: &mut NetworkParams, minimum| network.base_fee = BaseFeeRule::Dynamic { minimum };
-    assert_edges("config.pervade.baseFee.minimum", minimum, [0, BASE_FEE_MAX], &[BASE_FEE_MAX + 1]);
+    assert_boundaries("config.pervade.baseFee.minimum", minimum, [0, BASE_FEE_MAX], &[BASE_FEE_MAX + 1]);
     let chain_id = |network: &mut NetworkParams, value| network.chain_id = value;
-    assert_edges("config.chainId", chain_id, [1, CHAIN_ID_MAX], &[0, CHAIN_ID_MAX + 1]);
+    assert_boundaries("config.chainId", chain_id, [1, CHAIN_ID_MAX], &[0, CHAIN_ID_MAX + 1]);
     let timestamp = |network: &mut NetworkParams, value| network.timestamp = value;
-    assert_edges("timestamp", timestamp, [0, GENESIS_SECONDS_MAX], &[GENESIS_SECONDS_MAX + 1, u64::MAX]);
+    assert_boundaries("timestamp", timestamp, [0, GENESIS_SECONDS_MAX], &[GENESIS_SECONDS_MAX + 1, u64::MAX]);
     let time = |network: &mut NetworkParams, value| network.precompiles.semantics = Activation::Time(value);
     let outside = [GENESIS_SECONDS_MAX + 1];
-    assert_edges("config.pervade.precompiles.semantics.time", time, [0, GENESIS_SECONDS_MAX], &outside);
+    assert_boundaries("config.pervade.precompiles.semantics.time", time, [0, GENESIS_SECONDS_MAX], &outside);
     let power = |network: &mut NetworkParams, value| network.validators[0].power = value;
-    assert_edges("config.pervade.validators[0].power", power, [1, TOTAL_POWER_MAX], &[0, TOTAL_POWER_MAX + 1]);
+    assert_boundaries("config.pervade.validators[0].power", power, [1, TOTAL_POWER_MAX], &[0, TOTAL_POWER_MAX + 1]);
     let two = |network: &mut NetworkParams, value| {
         network.validators[0].power = TOTAL_POWER_MAX - 1;
         network.validators.push(validator(1));
         network.validators[1].power = value;
     };
-    assert_edges("config.pervade.validators[1].power", two, [1, 1], &[2, u64::MAX]);
+    assert_boundaries("config.pervade.validators[1].power", two, [1, 1], &[2, u64::MAX]);
 }
 
 #[test]
-fn the_largest_validator_set_is_accepted_and_one_more_refused() {
+fn validator_set_size_is_limited() {
     let set = |len: usize| {
         let validator = |index: usize| {
             let mut key = [0; 32];
@@ -154,12 +154,12 @@ fn the_largest_validator_set_is_accepted_and_one_more_refused() {
 }
 
 #[test]
-fn the_validator_set_is_encoded_as_drawn() {
+fn validator_set_encoding_matches_golden_bytes() {
     let mut set = [validator(1), validator(0)];
     set[0].power = 0x0102_0304_0506_0708;
     let expected = [
         "01",                                                                 // version
-        "00000002",                                                           // validators
+        "00000002",                                                           // validator count
         "00000000000000000000000000000000000000b1",                           // account
         "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798", // public key
         "0000000000000001",                                                   // power
@@ -173,7 +173,7 @@ fn the_validator_set_is_encoded_as_drawn() {
 }
 
 #[test]
-fn a_reordered_validator_list_keeps_its_hash_and_a_changed_one_does_not() {
+fn validator_set_hash_ignores_order_but_not_changes() {
     let hash = validator_set_hash(&[validator(0), validator(1)]);
     assert_eq!(validator_set_hash(&[validator(1), validator(0)]), hash);
     let mut other = [validator(0), validator(1)];
@@ -183,7 +183,7 @@ fn a_reordered_validator_list_keeps_its_hash_and_a_changed_one_does_not() {
 }
 
 #[test]
-fn the_system_account_belongs_to_its_published_key() {
+fn system_account_matches_its_published_key() {
     assert_eq!(params::SYSTEM_ACCOUNT_KEY, keccak256("pervade system account"));
     let secret = k256::SecretKey::from_slice(params::SYSTEM_ACCOUNT_KEY.as_slice()).unwrap();
     let point = k256::elliptic_curve::sec1::ToEncodedPoint::to_encoded_point(&secret.public_key(), false);
@@ -192,7 +192,7 @@ fn the_system_account_belongs_to_its_published_key() {
 }
 
 #[test]
-fn precompiles_answer_from_their_activation_on() {
+fn precompiles_are_active_from_their_activation() {
     let mut config = PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_DEFAULT);
     config.precompiles.things = Activation::Block(10);
     config.precompiles.semantics = Activation::Time(1_000);
@@ -205,7 +205,7 @@ fn precompiles_answer_from_their_activation_on() {
 }
 
 #[test]
-fn the_system_share_leaves_room_for_the_largest_transaction() {
+fn largest_transaction_fits_next_to_the_system_share() {
     let mut config = PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_MIN);
     assert_eq!(config.system_gas(), params::GAS_LIMIT_MIN / 5);
     config.system_gas_share_percent = params::SYSTEM_GAS_SHARE_PERCENT_MAX;
@@ -214,17 +214,17 @@ fn the_system_share_leaves_room_for_the_largest_transaction() {
 }
 
 #[test]
-fn a_transaction_larger_than_what_the_share_leaves_fits_into_every_eighth_block() {
+fn every_eighth_block_is_open_for_oversized_transactions() {
     let mut config = PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_MIN);
     config.transaction_gas_limit = config.gas_limit - config.system_gas();
-    assert!(!config.is_open_block(8), "it fits into all");
+    assert!(!config.is_open_block(8), "the largest transaction fits in every block");
     config.transaction_gas_limit += 1;
     let open: Vec<_> = (1..=17).filter(|number| config.is_open_block(*number)).collect();
     assert_eq!(open, [8, 16]);
 }
 
 #[test]
-fn a_network_may_allow_a_transaction_all_gas_of_a_block() {
+fn transaction_gas_limit_may_equal_block_gas_limit() {
     let mut network = network();
     network.transaction_gas_limit = network.gas_limit;
     let limit = network.gas_limit;
@@ -232,7 +232,7 @@ fn a_network_may_allow_a_transaction_all_gas_of_a_block() {
 }
 
 #[test]
-fn money_for_one_account_twice_adds_up() {
+fn funding_an_account_twice_sums_the_balances() {
     let mut network = network();
     network.funded.push((Address::with_last_byte(0xaa), U256::from(1)));
     network.funded.push((params::THINGS_ADDRESS, U256::from(5)));

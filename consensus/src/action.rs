@@ -1,150 +1,157 @@
-//! What the machine wants done.
+//! The outputs of the state machine.
 use crate::{
     CommitCertificate, Equivocation, PeerId, event::Topic, notice::Notice, persist::Persist, wire::DecidedBlock,
 };
 use alloy_primitives::B256;
 use bytes::Bytes;
 
-/// Something for the driver to do. Actions of a step are carried out **in their order**; only [`Action::Build`],
-/// [`Action::Validate`], [`Action::LoadBlocks`] and [`Action::SendRequest`] are begun and answered later by an event.
+/// An instruction from the state machine to its driver.
+///
+/// The driver must execute the actions of a step **in order**. [`Action::Build`], [`Action::Validate`],
+/// [`Action::LoadBlocks`] and [`Action::SendRequest`] are asynchronous: the driver only starts them, and later delivers
+/// the result as an event.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Write this down ([`crate::ConsensusFiles::persist`]) **before** any later action of this or another step. If it
-    /// fails, the process ends: what was to be sent must not be.
+    /// Write to disk with [`crate::ConsensusFiles::persist`] **before** executing any later action of this or another
+    /// step. If the write fails, the process must exit without sending the messages that follow.
     Persist(Persist),
-    /// What becomes of a gossip message: the answer to [`crate::Event::Message`].
+    /// Report the validation result of an [`crate::Event::Message`] to the gossip layer.
     Verdict {
-        /// Id of the message.
+        /// The ID of the message.
         id: u64,
-        /// Whether it goes on.
+        /// The validation result.
         verdict: Verdict,
     },
-    /// Send to all peers. Never the same bytes twice: a repeated vote differs in its repeat counter, so that a network that
-    /// drops duplicates lets it through.
+    /// Broadcast a message to all peers. A rebroadcast vote carries a new repeat counter, so that it passes the
+    /// network's duplicate filter.
     Publish {
-        /// Where.
+        /// The gossip topic.
         topic: Topic,
-        /// The message.
+        /// The encoded message.
         bytes: Bytes,
     },
-    /// Build a block on the parent and answer with [`crate::Event::Built`]. Its timestamp is at least the parent's and not
-    /// ahead of the clock. An answer after the round has moved on is ignored; no answer costs the round.
+    /// Build a block on the parent and respond with [`crate::Event::Built`]. The timestamp must not be before the
+    /// parent's or ahead of the clock. A response that arrives after the round has ended is ignored. Without a
+    /// response, the round fails.
     Build {
-        /// Height of the block.
+        /// The height of the block.
         height: u64,
-        /// Round in which it is to be proposed.
+        /// The round in which the block will be proposed.
         round: u32,
-        /// How long others will wait for it, from now. Milliseconds.
+        /// The time that other validators will wait for the proposal, in milliseconds from now.
         budget_ms: u64,
     },
-    /// Check and execute a block on the parent, keep the outcome, and answer with [`crate::Event::Validated`].
+    /// Validate and execute a block on the parent, cache the execution result, and respond with
+    /// [`crate::Event::Validated`].
     Validate {
-        /// Height of the block.
+        /// The height of the block.
         height: u64,
-        /// The hash that its bytes must have.
+        /// The expected hash of the block.
         block_hash: B256,
-        /// The block as its proposer built it.
+        /// The encoded block.
         body: Bytes,
-        /// Where it is from.
+        /// The origin of the block.
         source: BlockSource,
     },
-    /// This block is decided, once and for all. Commit it with its certificate (it was built or validated here before, and
-    /// its outcome kept), forget the outcomes of others of its height, tell peers the new head, then answer with
-    /// [`crate::Event::StartHeight`] of the next height. Nothing else is asked about this height any more.
+    /// Commit a final block with its certificate. This node has already built or validated the block, so its execution
+    /// result is cached.
+    ///
+    /// The driver discards the cached results of other blocks at this height, announces the new head to peers, and
+    /// responds with [`crate::Event::StartHeight`] for the next height. No further actions refer to this height.
     Decide {
-        /// Proof for others; names height and block hash.
+        /// The commit certificate, which contains the height and the block hash.
         certificate: CommitCertificate,
-        /// The block as its proposer built it, to be served to others.
+        /// The encoded block, to be served to peers.
         body: Bytes,
-        /// Fetched blocks of the next heights, **unchecked**. The node may commit the first so many of them too, if it finds
-        /// certificates and blocks valid; it then answers with the height after those. The others come again, so whoever sent
-        /// a false one is reported when it is first in line.
+        /// Downloaded blocks of the following heights, **not yet verified**. The driver may verify and commit any
+        /// prefix of them, and then starts the height after that prefix. The remaining blocks are offered again, so the
+        /// sender of an invalid block is reported when that block is next in line.
         following: Vec<DecidedBlock>,
     },
-    /// Give [`crate::Event::Alarm`] when the monotonic clock reaches this. There is one alarm; this moves it.
+    /// Deliver [`crate::Event::Alarm`] when the monotonic clock reaches the deadline. This replaces any previous alarm.
     SetAlarm {
-        /// When, on [`crate::Now::monotonic_ms`].
+        /// The deadline, on the [`crate::Now::monotonic_ms`] clock.
         at_ms: u64,
     },
-    /// Ask one peer over the sync protocol. Answered by [`crate::Event::Response`] or [`crate::Event::RequestFailed`]; the
-    /// machine itself stops waiting after a while.
+    /// Send a block sync request to a peer, and respond with [`crate::Event::Response`] or
+    /// [`crate::Event::RequestFailed`]. The state machine applies its own timeout.
     SendRequest {
-        /// Unique in this run.
+        /// The request ID, which is unique until the process restarts.
         id: u64,
-        /// Whom.
+        /// The recipient.
         peer: PeerId,
-        /// The request.
+        /// The encoded request.
         bytes: Bytes,
     },
-    /// Answer a peer: see [`crate::Event::Request`].
+    /// Send the response to an [`crate::Event::Request`].
     Respond {
-        /// Id of its request.
+        /// The ID of the request.
         id: u64,
-        /// The answer.
+        /// The encoded response.
         bytes: Bytes,
     },
-    /// Read decided blocks from storage and answer with [`crate::Event::BlocksLoaded`].
+    /// Read decided blocks from storage and respond with [`crate::Event::BlocksLoaded`].
     LoadBlocks {
-        /// To be repeated in the answer.
+        /// The ID to include in the response.
         id: u64,
-        /// First height.
+        /// The height of the first block.
         from: u64,
-        /// Blocks at most.
+        /// The maximum number of blocks.
         count_max: u64,
-        /// Stop after the block that reaches this many bytes of bodies.
+        /// A soft limit on the total body size, in bytes. The block that reaches it is the last one.
         bytes_max: usize,
     },
-    /// A peer did what no correct peer does.
+    /// Penalize a peer for a protocol violation.
     Report {
-        /// The peer.
+        /// The offending peer.
         peer: PeerId,
-        /// What it did.
-        offence: Offence,
+        /// The violation.
+        offense: Offense,
     },
-    /// A validator signed two things where it may sign one. Both are in here; store it for RPC.
+    /// Store evidence that a validator double signed, so that it can be served over RPC.
     StoreEquivocation(Equivocation),
-    /// Something worth a log line or a metric. May be dropped.
+    /// Log a diagnostic event or update a metric. The driver may drop this action.
     Notice(Notice),
 }
 
-/// What becomes of a gossip message.
+/// The validation result of a gossip message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Good: pass it on.
+    /// The message is valid and should be forwarded.
     Accept,
-    /// Of no use now: do not pass it on, nobody is to blame.
+    /// The message is not useful now. It is dropped without penalizing the peer.
     Ignore,
-    /// No correct node writes or forwards this.
+    /// The message is invalid. No correct node creates or forwards it.
     Reject,
 }
 
-/// Where a block to validate is from.
+/// The origin of a block that needs validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockSource {
-    /// A proposal of the current height.
+    /// A proposal at the current height.
     Proposal,
-    /// Our own log after a restart: it was proposed, or validated, before.
-    Log,
-    /// Catch-up: more than two thirds of the power have decided it. If it is [`crate::BlockVerdict::Invalid`], this node
-    /// runs other rules than the chain, and goes no further.
+    /// The WAL, after a restart. This node proposed or validated the block before the restart.
+    Wal,
+    /// Block sync. A quorum has already decided the block, so [`crate::BlockVerdict::Invalid`] means that this node's
+    /// rules differ from the chain's. The node then stops advancing.
     Sync,
 }
 
-/// What a peer did that no correct peer does.
+/// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Offence {
-    /// Bytes that are no message of the protocol.
+pub enum Offense {
+    /// The peer sent a message that could not be decoded.
     MalformedMessage,
-    /// A signature that its named signer did not make, or a signer outside the set.
+    /// The peer sent an invalid signature, or a signature from outside the validator set.
     BadSignature,
-    /// Decided blocks whose certificate does not hold, or whose bytes are not the block.
-    FalseBlock,
-    /// An answer that does not fit the request: too much, gaps, other heights.
-    WrongAnswer,
-    /// No answer in time, or none although it claimed to have the blocks.
-    SlowAnswer,
-    /// More requests at once than allowed.
+    /// The peer served a block with an invalid certificate, or with a body that does not match its hash.
+    InvalidBlock,
+    /// The response does not match the request: it is too large, has gaps or contains other heights.
+    InvalidResponse,
+    /// The peer did not respond in time, or did not serve blocks that it claimed to have.
+    SlowResponse,
+    /// The peer exceeded the limit on concurrent requests.
     TooManyRequests,
-    /// More messages of no use than a correct peer can be made to pass on.
-    Useless,
+    /// The peer sent more stale or redundant messages than a correct peer could be made to forward.
+    Spam,
 }

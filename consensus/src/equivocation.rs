@@ -1,7 +1,8 @@
-//! Proof that a validator signed two things where it may sign one.
+//! Evidence that a validator double signed.
 //!
-//! Encoded in RLP as `[kind, first, second]`: kind 1 two signed votes, 2 two signed proposals, as [`crate::message`] draws
-//! them. The one with the smaller encoding comes first, so that the same pair is the same bytes on every node.
+//! The RLP encoding is `[kind, first, second]`, where kind 1 is a pair of signed votes and kind 2 is a pair of signed
+//! proposals (see [`crate::message`]). The message with the smaller encoding comes first, so every node encodes the
+//! same pair identically.
 use crate::{
     ValidatorSet,
     error::ConsensusError,
@@ -11,44 +12,45 @@ use crate::{
 use alloy_primitives::Address;
 use alloy_rlp::{Decodable, Encodable, Header};
 
-/// Largest encoded evidence, bytes.
+/// The maximum size of encoded evidence, in bytes.
 pub const EVIDENCE_BYTES_MAX: usize = 512;
-/// Pairs kept of one validator and height: one proves it, a few show how.
+/// The maximum number of equivocations stored per validator and height. One is sufficient proof, and the others help
+/// with diagnosis.
 pub const EVIDENCE_PER_VALIDATOR_MAX: usize = 3;
 
-/// Two signatures of one validator, each enough to exclude the other.
+/// Two conflicting messages signed by the same validator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Equivocation {
     /// Two votes of the same kind, height and round for different blocks.
     Votes {
-        /// The one.
+        /// The vote with the smaller encoding.
         first: SignedVote,
-        /// The other.
+        /// The conflicting vote.
         second: SignedVote,
     },
     /// Two different proposals of the same height and round.
     Proposals {
-        /// The one.
+        /// The proposal with the smaller encoding.
         first: SignedProposal,
-        /// The other.
+        /// The conflicting proposal.
         second: SignedProposal,
     },
 }
 
 impl Equivocation {
-    /// Two votes as evidence, in canonical order.
-    pub fn of_votes(a: SignedVote, b: SignedVote) -> Self {
+    /// Creates evidence from two votes, in canonical order.
+    pub fn from_votes(a: SignedVote, b: SignedVote) -> Self {
         let (first, second) = if alloy_rlp::encode(a) <= alloy_rlp::encode(b) { (a, b) } else { (b, a) };
         Self::Votes { first, second }
     }
 
-    /// Two proposals as evidence, in canonical order.
-    pub fn of_proposals(a: SignedProposal, b: SignedProposal) -> Self {
+    /// Creates evidence from two proposals, in canonical order.
+    pub fn from_proposals(a: SignedProposal, b: SignedProposal) -> Self {
         let (first, second) = if alloy_rlp::encode(a) <= alloy_rlp::encode(b) { (a, b) } else { (b, a) };
         Self::Proposals { first, second }
     }
 
-    /// Consensus address of the one who did it.
+    /// Returns the consensus address of the offending validator.
     pub fn validator(&self) -> Address {
         match self {
             Self::Votes { first, .. } => first.validator,
@@ -56,7 +58,7 @@ impl Equivocation {
         }
     }
 
-    /// Height at which it was done.
+    /// Returns the height of the conflicting messages.
     pub fn height(&self) -> u64 {
         match self {
             Self::Votes { first, .. } => first.height,
@@ -64,7 +66,7 @@ impl Equivocation {
         }
     }
 
-    /// Round in which it was done.
+    /// Returns the round of the conflicting messages.
     pub fn round(&self) -> u32 {
         match self {
             Self::Votes { first, .. } => first.round,
@@ -72,7 +74,7 @@ impl Equivocation {
         }
     }
 
-    /// The encoding that is stored and shown.
+    /// Returns the RLP encoding, which is stored and served over RPC.
     pub fn encoded(&self) -> Vec<u8> {
         match self {
             Self::Votes { first, second } => encode_pair(1, first, second),
@@ -80,47 +82,47 @@ impl Equivocation {
         }
     }
 
-    /// Reads an encoding; nothing may follow it.
+    /// Decodes evidence from RLP.
     ///
     /// # Errors
-    /// [`ConsensusError::Malformed`].
+    /// Returns [`ConsensusError::Malformed`] if the input is too long, is invalid or has trailing bytes.
     pub fn decode_exact(bytes: &[u8]) -> Result<Self, ConsensusError> {
         if bytes.len() > EVIDENCE_BYTES_MAX {
-            return Err(ConsensusError::Malformed { what: "evidence", reason: "longer than two signed messages" });
+            return Err(ConsensusError::Malformed { what: "evidence", reason: "exceeds the maximum size" });
         }
         decode_exact(bytes, "evidence")
     }
 
-    /// Checks that it proves what it says, against the set that decided its height.
+    /// Verifies the evidence against the validator set of its height.
     ///
     /// # Errors
-    /// [`ConsensusError::Evidence`].
+    /// Returns [`ConsensusError::Evidence`] if the messages do not conflict or a signature is invalid.
     pub fn verify(
         &self,
         chain: &ChainIdentity,
         validators: &ValidatorSet,
         verifier: &dyn Verifier,
     ) -> Result<(), ConsensusError> {
-        let refuse = |reason| Err(ConsensusError::Evidence { reason });
-        let (same_place, differ, holds) = match self {
+        let reject = |reason| Err(ConsensusError::Evidence { reason });
+        let (same_position, differ, is_authentic) = match self {
             Self::Votes { first: a, second: b } => (
                 (a.kind, a.height, a.round, a.validator) == (b.kind, b.height, b.round, b.validator),
                 a.block_hash != b.block_hash,
-                a.holds(chain, validators, verifier) && b.holds(chain, validators, verifier),
+                a.is_authentic(chain, validators, verifier) && b.is_authentic(chain, validators, verifier),
             ),
             Self::Proposals { first: a, second: b } => (
                 (a.height, a.round, a.proposer) == (b.height, b.round, b.proposer),
                 (a.block_hash, a.polka_round) != (b.block_hash, b.polka_round),
-                a.holds(chain, validators, verifier) && b.holds(chain, validators, verifier),
+                a.is_authentic(chain, validators, verifier) && b.is_authentic(chain, validators, verifier),
             ),
         };
-        if !same_place {
-            return refuse("the two were not signed by one validator for one place");
+        if !same_position {
+            return reject("the messages differ in validator, height, round or step");
         }
         if !differ {
-            return refuse("the two say the same");
+            return reject("the messages do not conflict");
         }
-        if !holds { refuse("a signature does not hold") } else { Ok(()) }
+        if !is_authentic { reject("invalid signature") } else { Ok(()) }
     }
 }
 
@@ -130,7 +132,7 @@ impl Decodable for Equivocation {
         let equivocation = match u8::decode(&mut payload)? {
             1 => Self::Votes { first: Decodable::decode(&mut payload)?, second: Decodable::decode(&mut payload)? },
             2 => Self::Proposals { first: Decodable::decode(&mut payload)?, second: Decodable::decode(&mut payload)? },
-            _ => return Err(alloy_rlp::Error::Custom("no such evidence")),
+            _ => return Err(alloy_rlp::Error::Custom("unknown evidence kind")),
         };
         if payload.is_empty() { Ok(equivocation) } else { Err(alloy_rlp::Error::UnexpectedLength) }
     }

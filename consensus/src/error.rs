@@ -1,115 +1,119 @@
-//! What can go wrong.
+//! The error type of this crate.
 use alloy_primitives::B256;
 use pervade_light::LightError;
 
-/// Errors of this crate. None of them can be met by what a peer sends being accepted: bytes of peers are refused with an
-/// [`crate::Offence`], and only their decoders' reasons show up here.
+/// An error in consensus, signing or the consensus files.
+///
+/// Invalid input from a peer is never fatal. The state machine reports it as an [`crate::Offense`], and only the
+/// decoders return it as an error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConsensusError {
-    /// A validator set, certificate or header that does not hold.
+    /// A validator set, certificate or header is invalid.
     #[error(transparent)]
     Light(#[from] LightError),
-    /// A secret key out of range.
-    #[error("secret key: not between 1 and the order of secp256k1; generate one with `pervade keys new`")]
+    /// A secret key is out of range.
+    #[error("invalid secret key: not in the range of secp256k1 scalars; generate one with `pervade keys new`")]
     SecretKey,
-    /// Bytes that are not what they should be.
-    #[error("{what}: {reason}")]
+    /// The input could not be decoded.
+    #[error("malformed {what}: {reason}")]
     Malformed {
-        /// Kind of object.
+        /// The kind of object being decoded.
         what: &'static str,
-        /// What is wrong.
+        /// The cause of the failure.
         reason: &'static str,
     },
-    /// Evidence that proves nothing.
-    #[error("evidence: {reason}")]
+    /// The evidence does not prove an equivocation.
+    #[error("invalid evidence: {reason}")]
     Evidence {
-        /// What is wrong with it.
+        /// The check that failed.
         reason: &'static str,
     },
-    /// A second signature was asked for where one was given.
+    /// Slashing protection rejected a request that could result in double signing.
     #[error(
-        "refused a second signature at height {height}, round {round}: this key has signed height {signed_height}, round {signed_round}"
+        "double signing prevented at height {height}, round {round}: this key has already signed at height \
+         {signed_height}, round {signed_round}"
     )]
-    SecondSignature {
-        /// Height asked for.
+    DoubleSign {
+        /// The requested height.
         height: u64,
-        /// Round asked for.
+        /// The requested round.
         round: u32,
-        /// Height signed last.
+        /// The height of the last signature.
         signed_height: u64,
-        /// Round signed last.
+        /// The round of the last signature.
         signed_round: u32,
     },
-    /// The record was made anew, and does not know what was signed up to a height.
-    #[error("refused a signature at height {height}: the record is silent through height {through}")]
-    SilentThrough {
-        /// Height asked for.
+    /// The requested height is at or below the low watermark of a recreated sign state, so the key may already have
+    /// signed there.
+    #[error("cannot sign at height {height}: the sign state disables signing through height {through}")]
+    BelowWatermark {
+        /// The requested height.
         height: u64,
-        /// The last height at which nothing is signed.
+        /// The last height at which signing is disabled.
         through: u64,
     },
-    /// Something was signed at this height that the asking node does not know of.
+    /// The key has signed a message at this height that the requesting node does not know about.
     #[error(
-        "refused a signature at height {height}, round {round}: in round {signed_round} this key has signed for another node, or \
-         for this one before it lost its log. It signs for this node from the next height on"
+        "cannot sign at height {height}, round {round}: this key signed in round {signed_round} for another node, or \
+         for this node before it lost its WAL; signing resumes at the next height"
     )]
-    SignedUnknown {
-        /// Height asked for.
+    UnknownSignature {
+        /// The requested height.
         height: u64,
-        /// Round asked for.
+        /// The requested round.
         round: u32,
-        /// Round signed last.
+        /// The round of the last signature.
         signed_round: u32,
     },
-    /// The signer cannot be asked.
-    #[error("the signer is away: {reason}")]
-    SignerAway {
-        /// What was tried, and what came of it.
+    /// The signer is unreachable.
+    #[error("signer unavailable: {reason}")]
+    SignerUnavailable {
+        /// The operation that failed and its error.
         reason: String,
     },
-    /// The signer does not sign this.
-    #[error("the signer refuses: {reason}")]
-    SignerRefused {
-        /// Its word.
+    /// The signer rejected the request.
+    #[error("signer rejected the request: {reason}")]
+    SignerRejected {
+        /// The reason that the signer gave.
         reason: String,
     },
-    /// A write has failed before: nobody knows what is on disk.
-    #[error("an earlier write failed: nothing is signed or written until the process starts again")]
-    RecordBroken,
-    /// No signing record where there must be one.
+    /// An earlier write failed, so the state on disk is unknown.
+    #[error("an earlier write failed; signing and writing are disabled until the process restarts")]
+    WriteFailed,
+    /// The sign state file is required but does not exist.
     #[error(
-        "{file}: missing. Without it this validator may sign twice. Put back the file of this key, or run without the key; \
-         if this key has never signed on this chain, say so explicitly"
+        "{file}: sign state file is missing, so this validator could double sign; restore this key's file or \
+         run without the key. If the key has never signed on this chain, confirm that explicitly"
     )]
-    SigningRecordMissing {
-        /// Name of the file.
+    SignStateMissing {
+        /// The file name.
         file: &'static str,
     },
-    /// A signing record nobody can read.
-    #[error("{file}: damaged in every copy. Put back a copy of this key's file, or run without the key")]
-    SigningRecordDamaged {
-        /// Name of the file.
+    /// The sign state file has no intact slot.
+    #[error("{file}: every slot of the sign state file is corrupt; restore this key's file or run without the key")]
+    SignStateCorrupt {
+        /// The file name.
         file: &'static str,
     },
-    /// A signing record of another chain or another key.
+    /// The sign state file belongs to another chain or key.
     #[error("{file}: belongs to {found}, expected {expected}")]
-    SigningRecordForeign {
-        /// Name of the file.
+    SignStateMismatch {
+        /// The file name.
         file: &'static str,
-        /// Consensus address or genesis in the file.
+        /// The owner hash in the file, which covers the chain and the public key.
         found: B256,
-        /// What was expected.
+        /// The owner hash of this chain and key.
         expected: B256,
     },
-    /// The disk failed.
+    /// A file operation failed.
     #[error("{file}: {action}: {source}")]
     File {
-        /// Name of the file.
+        /// The file name.
         file: String,
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// Why it failed.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }

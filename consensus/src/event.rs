@@ -1,147 +1,154 @@
-//! What the machine is told.
-use crate::{PeerId, log::RecoveredLog, wire::DecidedBlock};
+//! The inputs of the state machine.
+use crate::{PeerId, wal::RecoveredWal, wire::DecidedBlock};
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use pervade_chainspec::ValidatorConfig;
 
-/// The two clocks of a node at the moment of an event.
+/// The readings of a node's two clocks at the time of an event.
 ///
-/// They are apart because they serve apart: an alarm must not move when somebody sets the date, and a block's timestamp
-/// can only be held against the date.
+/// Timeouts use the monotonic clock, so that they are unaffected by changes to the system time. Block timestamps are
+/// compared with the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Now {
-    /// Time since any fixed moment; never goes back. Milliseconds.
+    /// The monotonic time, in milliseconds since an arbitrary epoch.
     pub monotonic_ms: u64,
-    /// The date: milliseconds since 1970, as this host believes it. May jump.
+    /// The wall-clock time, in milliseconds since the Unix epoch. It may jump in either direction.
     pub unix_ms: u64,
 }
 
-/// Something that happened to a node. Given to [`crate::Machine::step`] one at a time, in the order in which it happened.
+/// An input for [`crate::Machine::step`]. The driver delivers events one at a time, in the order in which they
+/// occurred.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// A height may be worked on: its parent is durable. First event of a run, and the answer to [`crate::Action::Decide`].
+    /// The parent block is durable, so consensus on the next height can start. This is the first event after startup
+    /// and the response to [`crate::Action::Decide`].
     StartHeight(StartHeight),
-    /// A block would not be empty: transactions are ready, or system work is due. Ends the wait of the current height, or
-    /// is remembered for it until the next [`StartHeight`]. May be repeated.
+    /// Transactions are ready or scheduled calls are due, so the next block would not be empty. The event applies until
+    /// the next [`StartHeight`] and may be repeated.
     WorkPending,
-    /// The time of the last [`crate::Action::SetAlarm`] has come. Too early or too often does no harm.
+    /// The deadline of the last [`crate::Action::SetAlarm`] has passed. Early or spurious alarms are harmless.
     Alarm,
-    /// A gossip message. Answered by exactly one [`crate::Action::Verdict`] with this id, now or in a later step.
+    /// A gossip message arrived. The state machine emits exactly one [`crate::Action::Verdict`] for it, in this or a
+    /// later step.
     Message {
-        /// Chosen by the driver, unique among messages without a verdict.
+        /// An ID chosen by the driver. It must be unique among the messages that await a verdict.
         id: u64,
-        /// Who handed it to us, which need not be who wrote it.
+        /// The peer that forwarded the message, which is not necessarily its author.
         peer: PeerId,
-        /// Where it came in.
+        /// The topic on which the message arrived.
         topic: Topic,
-        /// Its bytes, unchecked.
+        /// The encoded message, not yet validated.
         bytes: Bytes,
     },
-    /// Answer to [`crate::Action::Build`].
+    /// The result of [`crate::Action::Build`].
     Built {
-        /// Height it was built for.
+        /// The height of the block.
         height: u64,
-        /// Round it was built for.
+        /// The round for which the block was built.
         round: u32,
-        /// Hash of the block.
+        /// The hash of the block.
         block_hash: B256,
-        /// The block, as [`crate::Action::Validate`] will show it to others. Its outcome stays with the node.
+        /// The encoded block, as other nodes will receive it in [`crate::Action::Validate`]. The driver caches its
+        /// execution result.
         body: Bytes,
     },
-    /// Answer to [`crate::Action::Validate`].
+    /// The result of [`crate::Action::Validate`].
     Validated {
-        /// Height of the block.
+        /// The height of the block.
         height: u64,
-        /// Hash that was asked about.
+        /// The block hash from the request.
         block_hash: B256,
-        /// What the node found.
+        /// The validation result.
         verdict: BlockVerdict,
     },
-    /// A peer is there, or has told a new head. Peers of another chain never get here.
+    /// A peer connected or announced a new head. The network layer filters out peers of other chains.
     PeerHead {
         /// The peer.
         peer: PeerId,
-        /// Height of its last decided block.
+        /// The height of the peer's last decided block.
         head: u64,
     },
-    /// A peer has gone; requests to it get no answer.
-    PeerGone {
+    /// A peer disconnected. Pending requests to it will not complete.
+    PeerDisconnected {
         /// The peer.
         peer: PeerId,
     },
-    /// A peer asks for blocks. Answered by exactly one [`crate::Action::Respond`] with this id.
+    /// A peer requested blocks. The state machine emits exactly one [`crate::Action::Respond`] for the request.
     Request {
-        /// Chosen by the driver, unique among requests without an answer.
+        /// An ID chosen by the driver. It must be unique among the requests that await a response.
         id: u64,
-        /// Who asks.
+        /// The requesting peer.
         peer: PeerId,
-        /// The request, unchecked.
+        /// The encoded request, not yet validated.
         bytes: Bytes,
     },
-    /// Answer to [`crate::Action::LoadBlocks`].
+    /// The result of [`crate::Action::LoadBlocks`].
     BlocksLoaded {
-        /// Id of the request.
+        /// The ID of the request.
         id: u64,
-        /// Blocks from the first height asked for, without gaps; fewer than asked for, or none, if there are no more.
+        /// Consecutive blocks, starting at the requested height. The list is shorter than requested, or empty, if no
+        /// more blocks are available.
         blocks: Vec<DecidedBlock>,
     },
-    /// Answer of a peer to [`crate::Action::SendRequest`].
+    /// A peer responded to an [`crate::Action::SendRequest`].
     Response {
-        /// Id of the request.
+        /// The ID of the request.
         id: u64,
-        /// Who answered.
+        /// The responding peer.
         peer: PeerId,
-        /// The answer, unchecked.
+        /// The encoded response, not yet validated.
         bytes: Bytes,
     },
-    /// No answer will come to a [`crate::Action::SendRequest`].
+    /// An [`crate::Action::SendRequest`] failed without a response.
     RequestFailed {
-        /// Id of the request.
+        /// The ID of the request.
         id: u64,
-        /// Who was asked.
+        /// The peer to which the request was sent.
         peer: PeerId,
     },
-    /// A signer elsewhere answers again. May come without need.
-    SignerBack {
-        /// What [`crate::ConsensusFiles::read_log`] gives now.
-        log: RecoveredLog,
+    /// The remote signer is reachable again. Spurious events are harmless.
+    SignerReconnected {
+        /// The current contents of the WAL, from [`crate::ConsensusFiles::read_wal`].
+        wal: RecoveredWal,
     },
 }
 
-/// What is known when a height starts.
+/// The parameters of a new height.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartHeight {
-    /// The height: the parent's plus one.
+    /// The height to decide, which is the parent's height plus one.
     pub height: u64,
-    /// Timestamp of the parent, Unix seconds.
+    /// The parent's timestamp, in Unix seconds.
     pub parent_timestamp_s: u64,
-    /// The set that decides this height, from the state: the one whose hash is the parent's `extraData`.
+    /// The validator set of this height, read from the state. Its hash is the parent's `extraData`.
     pub validators: Vec<ValidatorConfig>,
 }
 
-/// A gossip topic of agreement.
+/// A gossip topic used by consensus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// Votes, proposals and certificates: small, urgent.
+    /// Votes, proposals and certificates, which are small and latency-sensitive.
     Consensus,
-    /// Parts of proposed blocks: up to 64 KiB each.
+    /// Parts of proposed blocks, up to 64 KiB each.
     BlockParts,
 }
 
-/// What a node found about a block that it was shown.
+/// The result of validating a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockVerdict {
-    /// It follows its parent, and execution gives what its header says. The outcome is kept until a block of its height is
-    /// decided.
+    /// The block extends its parent, and its execution result matches its header. The driver caches the result until
+    /// the height is decided.
     Valid {
-        /// The header's timestamp, Unix seconds. The machine holds fresh proposals to the clock.
+        /// The header's timestamp, in Unix seconds. The state machine compares it with the local clock for fresh
+        /// proposals.
         timestamp_s: u64,
-        /// Account that the block's fees go to, where the chain's rule is that it be its proposer's; `None` where it is
-        /// another. The machine knows the proposer, and holds fresh proposals to it.
+        /// The block's fee recipient if the chain pays fees to the proposer, or `None` if it pays them to another
+        /// account. The state machine checks that a fresh proposal pays its proposer.
         paid: Option<Address>,
     },
-    /// The bytes are not a block with this hash. Whoever sent them lied; the block itself may be fine.
+    /// The bytes do not decode to a block with this hash. The sender is at fault, but the real block may still be
+    /// valid.
     Mismatch,
-    /// A block with this hash, but not one that may follow.
+    /// The block matches the hash but is not a valid child of its parent.
     Invalid,
 }

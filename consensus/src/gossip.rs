@@ -1,17 +1,19 @@
-//! Gossip messages of agreement.
+//! The wire format of consensus gossip messages.
 //!
 //! ```text
 //! offset  bytes  content
 //! 0       1      version: 1
 //! 1       1      kind: 1 vote, 2 proposal, 3 polka, 4 round proof, 5 block part
-//! 2       2      repeat: anything that makes a repeated message differ from the one before, big-endian
-//! 4       ...    the message in RLP
+//! 2       2      repeat counter, big-endian: makes a rebroadcast differ from the previous message
+//! 4       ...    the RLP-encoded message
 //!
-//! vote, proposal  as the module `message` draws them
-//! polka           [height, round, blockHash, [[address, signature], ...]]               prevotes of two thirds for a block
-//! round proof     [kind, height, round, [[kind, blockHash, validator, signature], ...]] why a round may be entered:
-//!                 kind 1: votes of a third in it; kind 2: precommits of two thirds in the round before
-//! block part      see the module `parts`
+//! vote, proposal  see the `message` module
+//! polka           [height, round, blockHash, [[address, signature], ...]]
+//!                 a quorum of prevotes for a block
+//! round proof     [kind, height, round, [[kind, blockHash, validator, signature], ...]]
+//!                 kind 1: votes of more than a third of the power, which justify skipping to `round`
+//!                 kind 2: a quorum of precommits in `round`, which justifies entering the next round
+//! block part      see the `parts` module
 //! ```
 use crate::{
     CommitSignature, ValidatorSet,
@@ -26,17 +28,19 @@ use bytes::Bytes;
 use pervade_chainspec::params;
 use std::collections::BTreeSet;
 
-/// Largest message of [`crate::Topic::Consensus`], bytes: a round proof with a prevote and a precommit of everybody.
+/// The maximum size of a [`crate::Topic::Consensus`] message, in bytes. It fits a round proof with a prevote and a
+/// precommit from every validator.
 pub const CONSENSUS_MESSAGE_BYTES_MAX: usize = 40 << 10;
-/// Largest message of [`crate::Topic::BlockParts`], bytes: a part, its proof and its signed head.
+/// The maximum size of a [`crate::Topic::BlockParts`] message, in bytes. It fits a part, its Merkle proof and its
+/// signed header.
 pub const PART_MESSAGE_BYTES_MAX: usize = params::BLOCK_PART_BYTES + 1024;
 
 const VERSION: u8 = 1;
-const HEAD_BYTES: usize = 4;
-/// Votes of one validator in a round proof: a prevote and a precommit.
+const HEADER_BYTES: usize = 4;
+/// The maximum number of votes per validator in a round proof: a prevote and a precommit.
 const VOTES_PER_VALIDATOR_MAX: usize = 2;
 
-/// A message between nodes.
+/// A decoded consensus gossip message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum GossipMessage {
     Vote(SignedVote),
@@ -46,7 +50,7 @@ pub(crate) enum GossipMessage {
     Part(BlockPart),
 }
 
-/// More than two thirds prevoted a block in a round.
+/// Prevotes from more than two thirds of the voting power for one block in one round.
 #[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub(crate) struct Polka {
     pub(crate) height: u64,
@@ -66,14 +70,14 @@ pub(crate) struct RoundProof {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RoundProofKind {
-    /// Votes of more than a third in this round.
+    /// Votes from more than a third of the voting power in this round.
     Skip = 1,
-    /// Precommits of more than two thirds in this round: the next may begin.
+    /// Precommits from a quorum in this round, which allow the next round to start.
     Precommits = 2,
 }
 
 impl GossipMessage {
-    /// Height that it is about.
+    /// Returns the height that the message belongs to.
     pub(crate) fn height(&self) -> u64 {
         match self {
             Self::Vote(vote) => vote.height,
@@ -84,10 +88,11 @@ impl GossipMessage {
         }
     }
 
-    /// The same for the same content, however often it is repeated. `bytes` is what the message was read from.
+    /// Returns an ID that is the same for all rebroadcasts of this message. `bytes` is the encoding from which the
+    /// message was decoded.
     pub(crate) fn content_id(&self, bytes: &[u8]) -> B256 {
         match self {
-            // A root stands for all data under it.
+            // The Merkle root commits to the part's data, so the data need not be hashed again.
             Self::Part(part) => {
                 let mut hasher = Keccak256::new();
                 hasher.update(part.head.root);
@@ -95,11 +100,11 @@ impl GossipMessage {
                 hasher.update(part.index.to_be_bytes());
                 hasher.finalize()
             }
-            _ => keccak256(bytes.get(HEAD_BYTES..).unwrap_or_default()),
+            _ => keccak256(bytes.get(HEADER_BYTES..).unwrap_or_default()),
         }
     }
 
-    /// The bytes to send.
+    /// Encodes the message with the given repeat counter.
     pub(crate) fn encoded(&self, repeat: u16) -> Bytes {
         let kind = match self {
             Self::Vote(_) => 1,
@@ -120,17 +125,17 @@ impl GossipMessage {
         bytes.into()
     }
 
-    /// Reads a message.
+    /// Decodes a message and enforces its size limit.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ConsensusError> {
-        let wrong = |reason| ConsensusError::Malformed { what: "gossip message", reason };
-        let (head, rest) = bytes.split_first_chunk::<HEAD_BYTES>().ok_or_else(|| wrong("shorter than its head"))?;
+        let malformed = |reason| ConsensusError::Malformed { what: "gossip message", reason };
+        let (head, rest) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| malformed("truncated header"))?;
         let [version, kind, _, _] = *head;
         if version != VERSION {
-            return Err(wrong("unknown version"));
+            return Err(malformed("unknown version"));
         }
         let limit = if kind == 5 { PART_MESSAGE_BYTES_MAX } else { CONSENSUS_MESSAGE_BYTES_MAX };
         if bytes.len() > limit {
-            return Err(wrong("longer than any of its kind"));
+            return Err(malformed("exceeds the maximum size"));
         }
         Ok(match kind {
             1 => Self::Vote(decode_exact(rest, "vote")?),
@@ -138,27 +143,32 @@ impl GossipMessage {
             3 => Self::Polka(Polka::decode_checked(rest)?),
             4 => Self::RoundProof(decode_exact(rest, "round proof")?),
             5 => Self::Part(decode_exact(rest, "block part")?),
-            _ => return Err(wrong("unknown kind")),
+            _ => return Err(malformed("unknown kind")),
         })
     }
 }
 
 impl Polka {
-    /// Reads a polka.
+    /// Decodes a polka and checks its limits.
     pub(crate) fn decode_checked(bytes: &[u8]) -> Result<Self, ConsensusError> {
         let polka: Self = decode_exact(bytes, "polka")?;
-        let wrong = |reason| ConsensusError::Malformed { what: "polka", reason };
-        check_round(polka.round).map_err(|_| wrong("round beyond the limit"))?;
+        let malformed = |reason| ConsensusError::Malformed { what: "polka", reason };
+        check_round(polka.round).map_err(|_| malformed("round exceeds the limit"))?;
         if polka.signatures.len() > params::VALIDATORS_MAX || polka.block_hash == B256::ZERO {
-            return Err(wrong("not of a block, or with too many signatures"));
+            return Err(malformed("nil block hash or too many signatures"));
         }
         Ok(polka)
     }
 
-    /// Whether two thirds of the set prevoted so.
-    pub(crate) fn holds(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
+    /// Returns whether the signatures are valid prevotes from a quorum of `validators`.
+    pub(crate) fn is_authentic(
+        &self,
+        chain: &ChainIdentity,
+        validators: &ValidatorSet,
+        verifier: &dyn Verifier,
+    ) -> bool {
         let signers: BTreeSet<_> = self.signatures.iter().map(|signed| signed.address).collect();
-        let power = power_of(&signers, validators);
+        let power = total_power_of(&signers, validators);
         if signers.len() != self.signatures.len() || !power.is_some_and(|power| validators.is_quorum(power)) {
             return false;
         }
@@ -170,11 +180,16 @@ impl Polka {
 }
 
 impl RoundProof {
-    /// Whether enough of the set voted so.
-    pub(crate) fn holds(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
+    /// Returns whether the votes are valid and have enough voting power for this kind of proof.
+    pub(crate) fn is_authentic(
+        &self,
+        chain: &ChainIdentity,
+        validators: &ValidatorSet,
+        verifier: &dyn Verifier,
+    ) -> bool {
         let signers: BTreeSet<_> = self.votes.iter().map(|vote| vote.validator).collect();
-        // The core refuses two votes of one validator; it never makes such a proof.
-        let Some(power) = power_of(&signers, validators).filter(|_| signers.len() == self.votes.len()) else {
+        // The core rejects proofs with two votes from the same validator, and never creates them.
+        let Some(power) = total_power_of(&signers, validators).filter(|_| signers.len() == self.votes.len()) else {
             return false;
         };
         let enough = match self.kind {
@@ -183,12 +198,12 @@ impl RoundProof {
                 validators.is_quorum(power) && self.votes.iter().all(|vote| vote.kind == VoteKind::Precommit)
             }
         };
-        enough && self.votes.iter().all(|vote| vote.holds(chain, validators, verifier))
+        enough && self.votes.iter().all(|vote| vote.is_authentic(chain, validators, verifier))
     }
 }
 
-/// Power of these members; `None` if one is no member.
-fn power_of(signers: &BTreeSet<Address>, validators: &ValidatorSet) -> Option<u64> {
+/// Returns the total voting power of `signers`, or `None` if any of them is not a validator.
+fn total_power_of(signers: &BTreeSet<Address>, validators: &ValidatorSet) -> Option<u64> {
     signers.iter().try_fold(0_u64, |power, address| Some(power.saturating_add(validators.get(address)?.power)))
 }
 
@@ -230,7 +245,7 @@ impl Decodable for RoundProof {
         let kind = match u8::decode(&mut payload)? {
             1 => RoundProofKind::Skip,
             2 => RoundProofKind::Precommits,
-            _ => return Err(alloy_rlp::Error::Custom("no such round proof")),
+            _ => return Err(alloy_rlp::Error::Custom("unknown round proof kind")),
         };
         let height = u64::decode(&mut payload)?;
         let round = u32::decode(&mut payload)?;
@@ -241,7 +256,7 @@ impl Decodable for RoundProof {
         }
         let mut votes = Vec::with_capacity(fields.len());
         for ProofVote { kind, block_hash, validator, signature } in fields {
-            let kind = vote_kind(kind).ok_or(alloy_rlp::Error::Custom("no such vote"))?;
+            let kind = vote_kind(kind).ok_or(alloy_rlp::Error::Custom("unknown vote kind"))?;
             votes.push(SignedVote { kind, height, round, block_hash, validator, signature });
         }
         Ok(Self { kind, height, round, votes })

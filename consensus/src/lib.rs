@@ -1,49 +1,53 @@
-//! Agreement on blocks: Tendermint as one pure machine, its log, its signing record, and catch-up.
+//! Tendermint consensus as a pure state machine, with a write-ahead log (WAL), slashing protection and block sync.
 //!
-//! [`Machine::step`] takes the time and one [`Event`], and returns [`Action`]s. It has no clock, socket, disk or
-//! randomness of its own, and knows a block only as bytes with a hash. A node drives it from its runtime, a simulator from
-//! a loop; both do what the actions say, in their order.
+//! [`Machine::step`] takes the current time and one [`Event`], and returns a list of [`Action`]s. The state machine
+//! performs no I/O and has no clock or entropy source. It treats a block as opaque bytes with a hash. A *driver*, which
+//! is either a node or the simulator, delivers the events and executes the actions in order.
 //!
 //! ```text
 //!                 ┌──────────────────────────── Machine ───────────────────────────┐
 //!                 │  waiting ─► round: propose ─► prevote ─► precommit ─► decided  │
-//!                 │  parts of blocks, timeouts, catch-up, guard of the signer      │
+//!                 │  block parts, timeouts, block sync, slashing protection        │
 //!                 └───▲──────────────────────────┬─────────────────────────────────┘
 //!              Event  │                          │  Action
-//!   who answers       │                          ▼
-//!   ledger     StartHeight ◄──────────────────── Decide          commit the block, then the next height
-//!   ledger     Built ◄────────────────────────── Build           make a block
-//!   ledger     Validated ◄────────────────────── Validate        check and execute a block
-//!   ledger     WorkPending                                       a block would not be empty
-//!   storage    BlocksLoaded ◄─────────────────── LoadBlocks      decided blocks for a peer
-//!   files                                        Persist         done before anything after it
-//!   network    Message ────────────────────────► Verdict         pass it on, or not
-//!   network                                      Publish         gossip
-//!   network    Response, RequestFailed ◄──────── SendRequest     ask a peer for blocks
-//!   network    Request ────────────────────────► Respond         a peer asks us
-//!   network    PeerHead, PeerGone                Report          a peer misbehaved
-//!   clock      Alarm ◄────────────────────────── SetAlarm        one alarm, moved at will
-//!   storage                                      StoreEquivocation  signed twice
-//!   signer     SignerBack                                        one elsewhere answers again
-//!   logs                                         Notice          for operators
+//!   handled by        │                          ▼
+//!   ledger     StartHeight ◄──────────────────── Decide             commit the block, start the next height
+//!   ledger     Built ◄────────────────────────── Build              build a block
+//!   ledger     Validated ◄────────────────────── Validate           validate and execute a block
+//!   ledger     WorkPending                                          the next block would not be empty
+//!   storage    BlocksLoaded ◄─────────────────── LoadBlocks         read decided blocks for a peer
+//!   files                                        Persist            write to disk before later actions
+//!   network    Message ────────────────────────► Verdict            forward or drop a gossip message
+//!   network                                      Publish            broadcast a gossip message
+//!   network    Response, RequestFailed ◄──────── SendRequest        request blocks from a peer
+//!   network    Request ────────────────────────► Respond            serve blocks to a peer
+//!   network    PeerHead, PeerDisconnected        Report             track and penalize peers
+//!   clock      Alarm ◄────────────────────────── SetAlarm           set the single timer
+//!   storage                                      StoreEquivocation  store evidence of double signing
+//!   signer     SignerReconnected                                    the remote signer is reachable again
+//!   logs                                         Notice             diagnostics for operators
 //! ```
 //!
-//! # The life of a node
+//! # Driving the state machine
 //!
-//! 1. [`ConsensusFiles::open`] reads the log and the signing record.
-//! 2. [`Machine::new`] takes what they held. The first event is [`Event::StartHeight`] for the height after the head.
-//! 3. Each step's actions are carried out in order; [`Action::Persist`] goes to [`ConsensusFiles::persist`] and has to
-//!    succeed before the next action is begun. A failure of the disk ends the process.
-//! 4. [`Action::Decide`] is answered with the next [`Event::StartHeight`], once the block is durable.
+//! 1. Read the WAL and the sign state with [`ConsensusFiles::open`].
+//! 2. Pass the recovered state to [`Machine::new`], and deliver [`Event::StartHeight`] for the height after the head.
+//! 3. Execute the actions of each step in order. [`Action::Persist`] must succeed before the next action starts.
+//!    If [`ConsensusFiles::persist`] fails, exit the process.
+//! 4. After [`Action::Decide`], make the block durable and deliver the next [`Event::StartHeight`].
 //!
-//! # What always holds
+//! # Invariants
 //!
-//! - **No second signature.** Whatever happened to the log, the [`SigningGuard`] signs once at a height, round and step.
-//! - **Durable before sent.** What a signature stands on, block bodies included, is synced before the signature leaves.
-//! - **The same from the same.** The same settings, seed and events give the same actions.
-//! - **Everything has a limit**: messages, parts, rounds ahead, peers, requests, buffered blocks.
+//! - **No double signing.** The [`SigningGuard`] signs at most one message per height, round and step, even if the WAL
+//!   is lost.
+//! - **Durability before broadcast.** All inputs that a signature depends on, including block bodies, are synced to
+//!   disk before the signature is sent.
+//! - **Determinism.** The same settings, seed and events produce the same actions.
+//! - **Bounded resources.** Messages, block parts, future rounds, peers, requests and buffered blocks all have limits.
 //!
-//! Not here: what a block means, who the peers are and how they are reached, what time it is.
+//! # Non-goals
+//!
+//! This crate does not execute blocks, discover or connect to peers, or read the time.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::float_arithmetic,
@@ -71,7 +75,6 @@ mod error;
 mod event;
 mod files;
 mod gossip;
-pub mod log;
 mod machine;
 pub mod message;
 mod notice;
@@ -79,32 +82,35 @@ mod parts;
 mod peer;
 mod persist;
 mod random;
-pub mod record;
+pub mod sign_state;
 pub mod signing;
 mod statement;
 mod sync;
 mod timing;
+pub mod wal;
 mod wire;
 
-// What agreement is about; light clients check by it too.
+// These types are shared with light clients.
 pub use pervade_light::{
     CERTIFICATE_BYTES_MAX, CommitCertificate, CommitSignature, Secp256k1Verifier, Validator, ValidatorSet,
     signing::{ChainIdentity, PublicKey, Signature, Verifier, VoteKind},
 };
 
-pub use action::{Action, BlockSource, Offence, Verdict};
+pub use action::{Action, BlockSource, Offense, Verdict};
 pub use equivocation::{EVIDENCE_BYTES_MAX, EVIDENCE_PER_VALIDATOR_MAX, Equivocation};
 pub use error::ConsensusError;
 pub use event::{BlockVerdict, Event, Now, StartHeight, Topic};
-pub use files::{ConsensusFiles, FileStore, FolderStore, MemoryStore, MissingRecord, Recovered, SECTOR_BYTES};
+pub use files::{
+    ConsensusFiles, DirectoryStore, FileStore, MemoryStore, MissingSignState, RecoveredState, SECTOR_BYTES,
+};
 pub use gossip::{CONSENSUS_MESSAGE_BYTES_MAX, PART_MESSAGE_BYTES_MAX};
-pub use machine::{Machine, MachineStatus, Settings};
+pub use machine::{ConsensusSettings, Machine, MachineStatus};
 pub use message::{SignedProposal, SignedVote};
-pub use notice::{Notice, SilenceReason, Step};
+pub use notice::{Notice, SigningDisabledReason, Step};
 pub use peer::PeerId;
 pub use persist::Persist;
 pub use random::SplitMix64;
-pub use record::{RecordingSigner, SignedStep, SigningGuard, SigningState};
+pub use sign_state::{ProtectedSigner, SignState, SignedStep, SigningGuard};
 pub use signing::{Secp256k1Signer, Signer, ValidatorSigner};
 pub use statement::Statement;
 pub use sync::{SYNC_BATCH_BYTES, SYNC_BATCH_MAX, SYNC_REQUEST_BYTES_MAX, SYNC_RESPONSE_BYTES_MAX};

@@ -1,6 +1,6 @@
-//! What validators sign, with its signature, as it is sent, logged and kept as evidence.
+//! Signed votes and proposals, as they appear on the wire, in the WAL and in evidence.
 //!
-//! RLP, integers without leading zeros:
+//! Both are RLP lists:
 //!
 //! ```text
 //! signed vote      [kind, height, round, blockHash, validator, signature]        kind 1 prevote, 2 precommit; zero hash: nil
@@ -15,76 +15,77 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use alloy_rlp::{Decodable, Encodable, RlpDecodable, RlpEncodable};
 
-/// Highest round that is read. At a round a second it is beyond a year of one height.
+/// The highest round that decoders accept. At one round per second, a height would take over a year to reach it.
 pub const ROUND_MAX: u32 = 1 << 25;
 
 /// A vote with its signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SignedVote {
-    /// Which of the two votes of a round.
+    /// The kind of vote: prevote or precommit.
     pub kind: VoteKind,
-    /// Height.
+    /// The height of the vote.
     pub height: u64,
-    /// Round.
+    /// The round of the vote.
     pub round: u32,
-    /// The block, or zero: no block in this round.
+    /// The hash of the block, or zero for a nil vote.
     pub block_hash: B256,
-    /// Consensus address of the voter.
+    /// The consensus address of the voter.
     pub validator: Address,
-    /// Its signature.
+    /// The voter's signature.
     pub signature: Signature,
 }
 
 /// A proposal with its signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SignedProposal {
-    /// Height.
+    /// The height of the proposal.
     pub height: u64,
-    /// Round.
+    /// The round of the proposal.
     pub round: u32,
-    /// Earlier round whose prevotes justify proposing this block again.
+    /// The earlier round whose polka justifies re-proposing this block.
     pub polka_round: Option<u32>,
-    /// The block.
+    /// The hash of the proposed block.
     pub block_hash: B256,
-    /// Consensus address of the proposer.
+    /// The consensus address of the proposer.
     pub proposer: Address,
-    /// Its signature.
+    /// The proposer's signature.
     pub signature: Signature,
 }
 
 impl SignedVote {
-    /// What is signed.
+    /// Returns the signed content.
     pub fn statement(&self) -> Statement {
         let Self { kind, height, round, block_hash, .. } = *self;
         Statement::Vote { kind, height, round, block_hash }
     }
 
-    /// Its digest.
+    /// Returns the digest that the signature covers.
     pub fn digest(&self, chain: &ChainIdentity) -> B256 {
         self.statement().digest(chain)
     }
 
-    /// Whether a member of the set signed it.
-    pub fn holds(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
+    /// Returns whether the voter is in `validators` and the signature is valid.
+    pub fn is_authentic(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
         let member = validators.get(&self.validator);
         member.is_some_and(|member| verifier.verify(self.digest(chain), &self.signature, &member.public_key))
     }
 }
 
 impl SignedProposal {
-    /// What is signed.
+    /// Returns the signed content.
     pub fn statement(&self) -> Statement {
         let Self { height, round, polka_round, block_hash, .. } = *self;
         Statement::Proposal { height, round, polka_round, block_hash }
     }
 
-    /// Its digest.
+    /// Returns the digest that the signature covers.
     pub fn digest(&self, chain: &ChainIdentity) -> B256 {
         self.statement().digest(chain)
     }
 
-    /// Whether a member of the set signed it. Whose turn it was is not asked.
-    pub fn holds(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
+    /// Returns whether the proposer is in `validators` and the signature is valid. It does not check that this
+    /// validator is the round's proposer.
+    pub fn is_authentic(&self, chain: &ChainIdentity, validators: &ValidatorSet, verifier: &dyn Verifier) -> bool {
         let member = validators.get(&self.proposer);
         member.is_some_and(|member| verifier.verify(self.digest(chain), &self.signature, &member.public_key))
     }
@@ -138,7 +139,7 @@ impl Encodable for SignedVote {
 impl Decodable for SignedVote {
     fn decode(bytes: &mut &[u8]) -> alloy_rlp::Result<Self> {
         let VoteFields { kind, height, round, block_hash, validator, signature } = VoteFields::decode(bytes)?;
-        let kind = vote_kind(kind).ok_or(alloy_rlp::Error::Custom("no such vote"))?;
+        let kind = vote_kind(kind).ok_or(alloy_rlp::Error::Custom("unknown vote kind"))?;
         check_round(round)?;
         Ok(Self { kind, height, round, block_hash, validator, signature })
     }
@@ -161,16 +162,16 @@ impl Decodable for SignedProposal {
         check_round(round)?;
         let polka_round = polka_round.checked_sub(1);
         if polka_round.is_some_and(|polka_round| polka_round >= round) {
-            return Err(alloy_rlp::Error::Custom("justified by a round that had not been"));
+            return Err(alloy_rlp::Error::Custom("polka round is not before the proposal's round"));
         }
         if block_hash == B256::ZERO {
-            return Err(alloy_rlp::Error::Custom("a proposal of no block"));
+            return Err(alloy_rlp::Error::Custom("proposal has a nil block hash"));
         }
         Ok(Self { height, round, polka_round, block_hash, proposer, signature })
     }
 }
 
-/// The vote that a byte stands for.
+/// Decodes a vote kind from its wire byte.
 pub(crate) fn vote_kind(byte: u8) -> Option<VoteKind> {
     match byte {
         1 => Some(VoteKind::Prevote),
@@ -179,15 +180,14 @@ pub(crate) fn vote_kind(byte: u8) -> Option<VoteKind> {
     }
 }
 
-/// Refuses rounds beyond [`ROUND_MAX`].
+/// Rejects rounds above [`ROUND_MAX`].
 pub(crate) fn check_round(round: u32) -> alloy_rlp::Result<()> {
-    if round > ROUND_MAX { Err(alloy_rlp::Error::Custom("round beyond the limit")) } else { Ok(()) }
+    if round > ROUND_MAX { Err(alloy_rlp::Error::Custom("round exceeds the limit")) } else { Ok(()) }
 }
 
-/// Decodes an object that fills its bytes.
+/// Decodes an RLP object and rejects trailing bytes.
 pub(crate) fn decode_exact<T: Decodable>(bytes: &[u8], what: &'static str) -> Result<T, ConsensusError> {
     let mut rest = bytes;
-    let object =
-        T::decode(&mut rest).map_err(|_| ConsensusError::Malformed { what, reason: "not in RLP as documented" })?;
-    if rest.is_empty() { Ok(object) } else { Err(ConsensusError::Malformed { what, reason: "bytes follow it" }) }
+    let object = T::decode(&mut rest).map_err(|_| ConsensusError::Malformed { what, reason: "invalid RLP" })?;
+    if rest.is_empty() { Ok(object) } else { Err(ConsensusError::Malformed { what, reason: "trailing bytes" }) }
 }

@@ -1,154 +1,158 @@
-//! What operators want to see: for logs and metrics, never needed for agreement.
+//! Diagnostic events for logs and metrics. Consensus does not depend on them.
 use alloy_primitives::{Address, B256};
 
-/// Something worth a log line or a metric.
+/// A diagnostic event for operators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// A round began.
+    /// A round started.
     Round {
-        /// Height.
+        /// The current height.
         height: u64,
-        /// Round.
+        /// The round that started.
         round: u32,
-        /// Consensus address of the validator whose turn it is.
+        /// The consensus address of the round's proposer.
         proposer: Address,
-        /// Whether that is this node.
+        /// Whether this node is the proposer.
         ours: bool,
     },
-    /// A wait ended without what was waited for.
+    /// A step timed out.
     Timeout {
-        /// Height.
+        /// The current height.
         height: u64,
-        /// Round.
+        /// The round of the step.
         round: u32,
-        /// Which wait.
+        /// The step that timed out.
         step: Step,
     },
-    /// A round ended without a proposal of its proposer.
-    MissedTurn {
-        /// Height.
+    /// A round ended without a proposal from its proposer.
+    MissedProposal {
+        /// The current height.
         height: u64,
-        /// Round.
+        /// The round that had no proposal.
         round: u32,
-        /// Consensus address of the proposer.
+        /// The consensus address of the proposer.
         proposer: Address,
-        /// Turns it missed in a row, this one included.
-        in_a_row: u32,
+        /// The number of consecutive slots that the proposer has missed, including this one.
+        consecutive: u32,
     },
     /// A height was decided.
     Decided {
-        /// Height.
+        /// The decided height.
         height: u64,
-        /// Round of the certificate.
+        /// The round of the commit certificate.
         round: u32,
-        /// Hash of the block.
+        /// The hash of the block.
         block_hash: B256,
-        /// Time since this node began the height; 0 if it never did (catch-up). Milliseconds.
+        /// The time since this node started the height, in milliseconds. It is 0 if the block was synced before the
+        /// height started.
         elapsed_ms: u64,
-        /// Members of the set whose signature is not in the certificate, by consensus address.
+        /// The consensus addresses of the validators whose signatures are not in the certificate.
         missing: Vec<Address>,
     },
-    /// A height is not decided for long. Told again and again until it is.
+    /// A height has been undecided for a long time. The notice repeats until the height is decided.
     Stalled {
-        /// Height.
+        /// The stalled height.
         height: u64,
-        /// Its round.
+        /// The current round.
         round: u32,
-        /// Time since this node began the height, milliseconds.
+        /// The time since this node started the height, in milliseconds.
         waited_ms: u64,
-        /// Power of the validators that are heard, this node's included if it votes.
-        heard_power: u64,
-        /// Power of the whole set; more than two thirds of it decide.
+        /// The voting power of the validators that voted recently, including this node if it votes.
+        online_power: u64,
+        /// The total voting power. A decision requires more than two thirds of it.
         power: u64,
-        /// Accounts of the validators that are not heard.
+        /// The accounts of the validators that have not voted recently.
         missing: Vec<Address>,
     },
-    /// A proposal's timestamp lies outside what our clock allows: its clock is wrong, or ours.
+    /// A proposal's timestamp is outside the allowed window, so either the proposer's clock or the local clock is
+    /// wrong.
     ClockSkew {
-        /// Height.
+        /// The current height.
         height: u64,
-        /// Consensus address of the proposer.
+        /// The consensus address of the proposer.
         proposer: Address,
-        /// Timestamp minus our date, milliseconds.
+        /// The timestamp minus the local time, in milliseconds.
         offset_ms: i64,
     },
-    /// A proposal came so long after its timestamp that it is refused, but not longer than this node has waited for one: it was
-    /// on the way, or waited to be looked at, and says nothing of clocks.
+    /// A proposal was rejected as too old, but its age is within the time that this node has spent at the height. This
+    /// indicates a network or processing delay, not clock skew.
     LateProposal {
-        /// Height.
+        /// The current height.
         height: u64,
-        /// Consensus address of the proposer.
+        /// The consensus address of the proposer.
         proposer: Address,
-        /// Our date minus its timestamp, milliseconds.
+        /// The local time minus the timestamp, in milliseconds.
         late_ms: u64,
     },
     /// A proposed block is invalid.
     InvalidProposal {
-        /// Height.
+        /// The height of the block.
         height: u64,
-        /// Round.
+        /// The round of the proposal.
         round: u32,
-        /// Hash of the block.
+        /// The hash of the block.
         block_hash: B256,
     },
-    /// The fees of a proposed block go to somebody who has not proposed it.
+    /// A proposed block pays its fees to an account other than its proposer.
     WrongBeneficiary {
-        /// Height.
+        /// The height of the block.
         height: u64,
-        /// Round.
+        /// The round of the proposal.
         round: u32,
-        /// Hash of the block.
+        /// The hash of the block.
         block_hash: B256,
     },
-    /// This node is behind and fetches blocks.
+    /// This node is behind and is downloading blocks.
     Syncing {
-        /// Height being worked on.
+        /// The current height.
         height: u64,
-        /// Highest head of a peer.
+        /// The highest head that any peer claims to have.
         target: u64,
     },
-    /// This node may not sign at this height.
-    Silent {
-        /// Height.
+    /// This node will not sign at this height.
+    SigningDisabled {
+        /// The current height.
         height: u64,
-        /// Why.
-        reason: SilenceReason,
+        /// The reason why signing is disabled.
+        reason: SigningDisabledReason,
     },
-    /// A second, different signature was asked for and refused. The node goes on without voting at this height.
-    SecondSignatureRefused {
-        /// Height.
+    /// Slashing protection rejected a conflicting signature. The node continues without voting at this height.
+    DoubleSignPrevented {
+        /// The height of the rejected request.
         height: u64,
-        /// Round.
+        /// The round of the rejected request.
         round: u32,
     },
-    /// The signer refused a signature. The node goes on without voting at this height.
-    SignerRefused {
-        /// Height.
+    /// The signer rejected a request. The node continues without voting at this height.
+    SignerRejected {
+        /// The height of the rejected request.
         height: u64,
-        /// Round.
+        /// The round of the rejected request.
         round: u32,
-        /// Its word.
+        /// The reason that the signer gave.
         reason: String,
     },
-    /// A message with this node's own signature came in that this node did not make: its key is in use elsewhere.
+    /// This node received a message that is signed with its key but that it did not sign, so another process is using
+    /// the key.
     KeyInUseElsewhere {
-        /// Height.
+        /// The height of the message.
         height: u64,
-        /// Round.
+        /// The round of the message.
         round: u32,
     },
-    /// More than two thirds decided a block that is invalid here. This node stops at its parent: update or repair it.
+    /// A quorum decided a block that this node considers invalid. The node stays at the parent block until it is
+    /// upgraded or repaired.
     DecidedBlockInvalid {
-        /// Height.
+        /// The height of the block.
         height: u64,
-        /// Hash of the block.
+        /// The hash of the block.
         block_hash: B256,
     },
-    /// The agreement core refused an input. Not expected; the node goes on.
-    CoreRefused {
-        /// Height.
+    /// The Tendermint core failed to process an input. This is unexpected, but the node continues.
+    CoreError {
+        /// The current height.
         height: u64,
-        /// What it said.
+        /// The error message.
         reason: String,
     },
 }
@@ -164,21 +168,21 @@ pub enum Step {
     Precommit,
 }
 
-/// Why a validator may not sign.
+/// The reason why a validator cannot sign at a height.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SilenceReason {
-    /// Its log lost records that signatures stand on.
-    LogDamaged,
-    /// What the log gives is behind the lock in the signing record.
-    LogBehindRecord,
-    /// A block of the log is invalid now.
-    LoggedBlockInvalid,
-    /// The signing record forbids this height.
+pub enum SigningDisabledReason {
+    /// The WAL lost records that earlier signatures depend on.
+    WalCorrupt,
+    /// The state replayed from the WAL is behind the sign state.
+    WalBehindSignState,
+    /// A block in the WAL no longer passes validation.
+    WalBlockInvalid,
+    /// The sign state does not permit signing at this height.
     HeightForbidden,
-    /// Its key was seen in use elsewhere.
+    /// Another process is using the validator's key.
     KeyInUseElsewhere,
-    /// The signer that has its key does not answer.
-    SignerAway,
-    /// The signer that has its key refused a signature.
-    SignerRefused,
+    /// The remote signer is unreachable.
+    SignerUnavailable,
+    /// The remote signer rejected a request.
+    SignerRejected,
 }

@@ -1,18 +1,18 @@
-//! Names of peers.
+//! Peer identifiers.
 use bytes::Bytes;
 use std::fmt;
 
-/// A peer as the network names it: opaque bytes, ordered so that choices among peers are the same in every run.
+/// An opaque peer ID from the network layer. IDs are ordered so that peer selection is deterministic.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(Bytes);
 
 impl PeerId {
-    /// A name from the network's bytes.
+    /// Creates an ID from its bytes.
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         Self(bytes.into())
     }
 
-    /// The network's bytes.
+    /// Returns the bytes of the ID.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }

@@ -1,14 +1,14 @@
-//! What must be on disk before something leaves.
-use crate::record::SigningState;
+//! The data that must be on disk before messages are sent.
+use crate::sign_state::SignState;
 use bytes::Bytes;
 
-/// Records for the log and, if a signature is about to leave, the new state of the signing record.
+/// A batch of WAL records, with the new sign state if a signature is about to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Persist {
-    /// Height that the log is for. A log of another height is emptied first.
+    /// The height of the records. If the WAL holds another height, it is truncated first.
     pub height: u64,
-    /// Records to append, in order; each is the payload of one record of [`crate::log`].
+    /// The payloads of the records to append, in order. See [`crate::wal`].
     pub records: Vec<Bytes>,
-    /// The new signing state. With it, log and record are synced; without it, appending is enough.
-    pub signed: Option<SigningState>,
+    /// The new sign state. If it is present, both files are synced. Otherwise the records are appended without a sync.
+    pub signed: Option<SignState>,
 }

@@ -1,16 +1,16 @@
-//! Randomness that a seed decides.
+//! A deterministic pseudorandom number generator.
 
-/// SplitMix64 (Steele, Lea, Flood 2014): small, and the same on every machine and in every version.
+/// The SplitMix64 generator (Steele, Lea and Flood, 2014). Its output is the same on all platforms and in all versions.
 #[derive(Debug, Clone)]
 pub struct SplitMix64(u64);
 
 impl SplitMix64 {
-    /// The sequence of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -19,7 +19,7 @@ impl SplitMix64 {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, or 0 if that is 0. Biased by less than one in 2^32 for bounds below 2^32.
+    /// Returns a number below `bound`, or 0 if `bound` is 0. For bounds below 2^32, the bias is less than 2^-32.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.next_u64().checked_rem(bound).unwrap_or(0)
     }

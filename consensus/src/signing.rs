@@ -1,4 +1,4 @@
-//! Signing with a consensus key. What is signed, byte by byte, is drawn in [`pervade_light::signing`].
+//! Signing with a consensus key. [`pervade_light::signing`] specifies the signed bytes.
 use crate::{error::ConsensusError, statement::Statement};
 use alloy_primitives::B256;
 use bytes::Bytes;
@@ -6,41 +6,43 @@ use pervade_light::signing::RECOVERY_ID_OFFSET;
 use secp256k1::{Message, PublicKey as CurvePoint, Secp256k1, SecretKey, SignOnly};
 use std::fmt;
 
-// What is signed, and who checks it.
+// Message formats and verification are shared with light clients.
 pub use pervade_light::{
     consensus_address,
     signing::{ChainIdentity, PublicKey, Signature, Verifier, VoteKind, digest},
 };
 
-/// Signs with one consensus key.
+/// A consensus key that signs digests.
 pub trait Signer: Send {
-    /// The public key.
+    /// Returns the public key.
     fn public_key(&self) -> PublicKey;
-    /// Signs a digest; the same digest gives the same bytes.
+    /// Signs a digest. The signature must be deterministic.
     fn sign(&self, digest: B256) -> Signature;
 }
 
-/// Signs what a validator says: with a key that is here, or by asking a process elsewhere that has key and signing record.
+/// A signer of consensus statements: either a local key, or a client of a remote signer that holds the key and the sign
+/// state.
 pub trait ValidatorSigner: Send {
-    /// The public key.
+    /// Returns the public key.
     fn public_key(&self) -> PublicKey;
 
-    /// Signs a statement with this digest. `last` is the digest of the last statement of its height that the caller had
-    /// signed, or zero.
+    /// Signs a statement whose digest is `digest`. `last` is the digest of the previous statement that the caller had
+    /// signed at this height, or zero.
     ///
     /// # Errors
-    /// [`ConsensusError::SignerAway`]: it may answer later. Any other: it will not sign this.
+    /// Returns [`ConsensusError::SignerUnavailable`] if a retry may succeed. Any other error is a final rejection.
     fn sign(&mut self, statement: &Statement, digest: B256, last: B256) -> Result<Signature, ConsensusError>;
 
-    /// Whether the signer keeps the signing record itself. Then several nodes may use it: it is the one that says no.
-    fn keeps_record(&self) -> bool {
+    /// Returns whether the signer persists the sign state itself. Several nodes can safely share such a signer.
+    fn owns_sign_state(&self) -> bool {
         false
     }
 
-    /// Makes records of the log of a height durable, before such a signer is asked for a signature that stands on them.
+    /// Makes WAL records durable. It is called before a signer with its own sign state is asked for a signature that
+    /// depends on them.
     ///
     /// # Errors
-    /// Those of [`crate::ConsensusFiles::save`].
+    /// Returns the errors of [`crate::ConsensusFiles::save`].
     fn save(&mut self, _height: u64, _records: &[Bytes]) -> Result<(), ConsensusError> {
         Ok(())
     }
@@ -64,10 +66,10 @@ pub struct Secp256k1Signer {
 }
 
 impl Secp256k1Signer {
-    /// A signer with this secret key.
+    /// Creates a signer from a secret key.
     ///
     /// # Errors
-    /// [`ConsensusError::SecretKey`] if it is zero or not below the curve's order.
+    /// Returns [`ConsensusError::SecretKey`] if the key is zero or not below the curve order.
     pub fn new(secret: &B256) -> Result<Self, ConsensusError> {
         let context = Secp256k1::signing_only();
         let secret = SecretKey::from_byte_array(secret.0).map_err(|_| ConsensusError::SecretKey)?;

@@ -1,67 +1,67 @@
-//! What a validator says with its key, as one type: all that a signer outside of the node has to understand.
+//! The messages that a validator signs. A remote signer needs to understand nothing else about consensus.
 use crate::{
     error::ConsensusError,
     message::{check_round, vote_kind},
-    record::{BlockAtRound, Fields, SignedStep},
+    sign_state::{BlockAtRound, FieldReader, SignedStep},
     signing::{ChainIdentity, VoteKind, digest},
 };
 use alloy_primitives::B256;
 
-/// Bytes of chain id and genesis hash, which every message has after its kind.
+/// The size of the chain ID and genesis hash that follow the domain tag in every message, in bytes.
 const CHAIN_BYTES: usize = 40;
 
-/// Something that a validator signs. Its bytes are drawn in [`pervade_light::signing`].
+/// An unsigned consensus message. [`pervade_light::signing`] specifies its encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Statement {
     /// A proposal.
     Proposal {
-        /// Height.
+        /// The height of the proposal.
         height: u64,
-        /// Round.
+        /// The round of the proposal.
         round: u32,
-        /// Earlier round whose prevotes justify proposing this block again.
+        /// The earlier round whose polka justifies re-proposing this block.
         polka_round: Option<u32>,
-        /// The block.
+        /// The hash of the proposed block.
         block_hash: B256,
     },
     /// A vote.
     Vote {
-        /// Which of the two votes of a round.
+        /// The kind of vote: prevote or precommit.
         kind: VoteKind,
-        /// Height.
+        /// The height of the vote.
         height: u64,
-        /// Round.
+        /// The round of the vote.
         round: u32,
-        /// The block, or zero: no block in this round.
+        /// The hash of the block, or zero for a nil vote.
         block_hash: B256,
     },
-    /// The head under which a proposer streams a block. That is no vote: two of them bind nobody to anything.
+    /// The header of a block's parts. It is not a vote, so signing two of them is not an equivocation.
     Parts {
-        /// Height.
+        /// The height of the block.
         height: u64,
-        /// Round.
+        /// The round in which the block is proposed.
         round: u32,
-        /// The block.
+        /// The hash of the block.
         block_hash: B256,
-        /// Root of the parts.
+        /// The Merkle root of the parts.
         root: B256,
-        /// Bytes of the body.
+        /// The size of the body, in bytes.
         body_bytes: u32,
     },
 }
 
 impl Statement {
-    /// Reads the bytes that are to be signed. Nothing else than these bytes is said by the result.
+    /// Parses a message to be signed. The result re-encodes to exactly the same bytes.
     ///
     /// # Errors
-    /// [`ConsensusError::Malformed`]: they are none of the three messages, or another chain's.
+    /// Returns [`ConsensusError::Malformed`] if the bytes are not a statement or belong to another chain.
     pub fn parse(message: &[u8], chain: &ChainIdentity) -> Result<Self, ConsensusError> {
-        let wrong = |reason| ConsensusError::Malformed { what: "message to sign", reason };
-        let statement = read(message).ok_or_else(|| wrong("is no vote, proposal or head of a block's parts"))?;
-        if statement.message(chain) == message { Ok(statement) } else { Err(wrong("is of another chain")) }
+        let malformed = |reason| ConsensusError::Malformed { what: "message to sign", reason };
+        let statement = read(message).ok_or_else(|| malformed("not a vote, proposal or parts header"))?;
+        if statement.message(chain) == message { Ok(statement) } else { Err(malformed("belongs to another chain")) }
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes to be signed.
     pub fn message(&self, chain: &ChainIdentity) -> Vec<u8> {
         match *self {
             Self::Proposal { height, round, polka_round, block_hash } => {
@@ -74,13 +74,13 @@ impl Statement {
         }
     }
 
-    /// Their digest.
+    /// Returns the digest to be signed.
     pub fn digest(&self, chain: &ChainIdentity) -> B256 {
         digest(&self.message(chain))
     }
 
-    /// The place in time at which this may be said once; `None` if it binds nobody.
-    pub fn place(&self) -> Option<(u64, u32, SignedStep)> {
+    /// Returns the height, round and step at which only one statement may be signed, or `None` for a parts header.
+    pub fn position(&self) -> Option<(u64, u32, SignedStep)> {
         match *self {
             Self::Proposal { height, round, .. } => Some((height, round, SignedStep::Proposal)),
             Self::Vote { kind: VoteKind::Prevote, height, round, .. } => Some((height, round, SignedStep::Prevote)),
@@ -89,7 +89,7 @@ impl Statement {
         }
     }
 
-    /// The block that it is for; zero for none.
+    /// Returns the block hash, which is zero for a nil vote.
     pub fn block_hash(&self) -> B256 {
         match *self {
             Self::Proposal { block_hash, .. } | Self::Vote { block_hash, .. } | Self::Parts { block_hash, .. } => {
@@ -98,7 +98,7 @@ impl Statement {
         }
     }
 
-    /// What its speaker is locked on from then on.
+    /// Returns the lock that signing this statement creates, if any.
     pub(crate) fn lock(&self) -> Option<BlockAtRound> {
         match *self {
             Self::Vote { kind: VoteKind::Precommit, round, block_hash, .. } if block_hash != B256::ZERO => {
@@ -109,9 +109,9 @@ impl Statement {
     }
 }
 
-/// The fields, whichever chain they are for.
+/// Decodes a statement without checking its chain.
 fn read(message: &[u8]) -> Option<Statement> {
-    let mut fields = Fields(message);
+    let mut fields = FieldReader(message);
     let kind = fields.take::<16>()?;
     fields.take::<CHAIN_BYTES>()?;
     let height = u64::from_be_bytes(fields.take()?);

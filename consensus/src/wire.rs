@@ -1,12 +1,12 @@
-//! Decided blocks as they are asked for and answered.
+//! Decided blocks as block sync transfers them.
 use crate::CommitCertificate;
 use bytes::Bytes;
 
-/// A decided block with its proof.
+/// A decided block with its commit certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecidedBlock {
-    /// The proof; names height and hash.
+    /// The commit certificate, which contains the height and the block hash.
     pub certificate: CommitCertificate,
-    /// The block as its proposer built it.
+    /// The encoded block.
     pub body: Bytes,
 }

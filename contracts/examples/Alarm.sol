@@ -4,14 +4,14 @@ pragma solidity ^0.8.24;
 import {IThings} from "../IThings.sol";
 import {TriggerClient} from "../TriggerClient.sol";
 
-/// @title An alarm when a thing's value is too high
-/// @notice The thing's owner lets this contract watch it; `arm` sets the trigger, and from then on the chain calls `onThreshold` by
-/// itself. Value that is sent to `arm` pays for that.
+/// @title Raises an alarm when a thing's value exceeds a limit
+/// @notice The thing's owner grants this contract permission to watch it. `arm` creates a trigger, after which the
+/// chain calls `onThreshold` automatically. The value sent to `arm` pays for these calls.
 contract Alarm is TriggerClient {
     address public immutable owner = msg.sender;
     uint256 public trigger;
     uint256 public alarms;
-    /// @notice What was too high last, `number * 10**exponent`, and when the thing said so, unix milliseconds.
+    /// @notice The last value above the limit, `number * 10**exponent`, and its time in Unix milliseconds.
     int256 public number;
     int8 public exponent;
     uint64 public timeMs;
@@ -26,19 +26,19 @@ contract Alarm is TriggerClient {
         _;
     }
 
-    /// @param thing its name on the chain
-    /// @param model of the mapping that reads its messages
-    /// @param property IRI of the value that is watched
-    /// @param limit in whole units of the model; the alarm is ready again one unit below it
+    /// @param thing The ID of the thing.
+    /// @param model The model of the mapping that decodes the thing's messages.
+    /// @param property The IRI of the property to watch.
+    /// @param limit The limit, in whole units of the model. The alarm resets when the value falls one unit below it.
     function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable onlyOwner {
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _watchThreshold(thing, model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0, 1);
+        trigger = _createThresholdTrigger(thing, model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0, 1);
     }
 
-    /// @notice Ends the watching and gives back what it did not use. Then `arm` can set another limit.
+    /// @notice Deletes the trigger and refunds the unused balance. `arm` can then set another limit.
     function disarm() external onlyOwner {
-        // The thing's owner may have ended it before.
-        try TRIGGERS.unwatch(trigger) {} catch {}
+        // The thing's owner may have deleted the trigger already.
+        try TRIGGERS.deleteTrigger(trigger) {} catch {}
         trigger = 0;
         (uint256 unused,) = TRIGGERS.balanceOf(address(this));
         TRIGGERS.withdraw(owner, unused);
@@ -48,7 +48,7 @@ contract Alarm is TriggerClient {
         onThreshold(thing, number_, exponent_, timeMs_);
     }
 
-    /// @dev What is to happen.
+    /// @dev Handles a value above the limit.
     function onThreshold(bytes32 thing, int256 number_, int8 exponent_, uint64 timeMs_) private {
         alarms++;
         (number, exponent, timeMs) = (number_, exponent_, timeMs_);

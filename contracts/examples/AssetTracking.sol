@@ -4,16 +4,17 @@ pragma solidity ^0.8.24;
 import {IThings} from "../IThings.sol";
 import {TriggerClient} from "../TriggerClient.sol";
 
-/// @title An escrow that pays when a container has come to the retailer
-/// @notice Arrived is: within 50 metres, by positions that both signed and that are younger than a minute. Nobody has to send a
-/// transaction for it. Until then the customer's money waits; after the deadline it goes back.
+/// @title An escrow that pays the supplier when a container reaches the retailer
+/// @notice The container has arrived when it is within 50 meters of the retailer, based on signed positions that are
+/// less than a minute old. The payment needs no user transaction. If the deadline passes first, the customer can claim
+/// a refund.
 contract AssetTracking is TriggerClient {
     address public immutable customer;
     address payable public immutable supplier;
     bytes32 public immutable container;
     bytes32 public immutable retailer;
     uint64 public immutable deadline;
-    /// @notice What the supplier gets.
+    /// @notice The amount that the supplier receives, in wei.
     uint256 public price;
     uint256 public trigger;
 
@@ -29,14 +30,15 @@ contract AssetTracking is TriggerClient {
         price = msg.value;
     }
 
-    /// @notice Begins to watch, once the owners of both things have granted it. The value sent pays for the watching.
+    /// @notice Creates the trigger. The owners of both things must have granted permission to watch them. The value
+    /// sent pays for the trigger.
     function arm() external payable {
         if (msg.sender != customer) revert NotCustomer(msg.sender);
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _watchMeeting(container, retailer, 50, 20, 60, 0);
+        trigger = _createProximityTrigger(container, retailer, 50, 20, 60, 0);
     }
 
-    /// @notice When the deadline has passed, gives back the price, if nobody earned it, and what the watching did not use.
+    /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
     function refund() external {
         if (block.timestamp <= deadline) revert TooEarly(deadline);
         (uint256 unused,) = TRIGGERS.balanceOf(address(this));
@@ -44,9 +46,9 @@ contract AssetTracking is TriggerClient {
         _pay(customer);
     }
 
-    /// @dev Money moves: what gateways say of a thing is not enough.
-    function _leastVoucher() internal pure override returns (IThings.Voucher) {
-        return IThings.Voucher.Thing;
+    /// @dev The trigger releases funds, so it requires device signatures instead of gateway attestations.
+    function _minTrustLevel() internal pure override returns (IThings.TrustLevel) {
+        return IThings.TrustLevel.Device;
     }
 
     function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64 timeMs) internal override {
@@ -59,6 +61,6 @@ contract AssetTracking is TriggerClient {
         uint256 wei_ = price;
         price = 0;
         (bool sent,) = to.call{value: wei_}("");
-        require(sent, "the payment was refused");
+        require(sent, "payment failed");
     }
 }

@@ -6,15 +6,16 @@ import {IThings} from "../IThings.sol";
 import {SemanticClient} from "../SemanticClient.sol";
 import {TriggerClient} from "../TriggerClient.sol";
 
-/// @title Proof of delivery where no satellite reaches: two devices that heard each other by short-range radio
-/// @notice Each device broadcasts a nonce, and signs a message that names the other device and the nonce it heard from it. The
-/// supplier is paid when each of them heard what the other one sent, both a short while ago. After 30 days the money goes back.
+/// @title Proof of delivery without satellite positioning, using short-range radio
+/// @notice Each device broadcasts a nonce and signs a message with the other device's ID and the nonce received from
+/// it. The supplier is paid when both devices have recently received each other's nonce. After 30 days, the customer
+/// can claim a refund.
 contract Encounter is TriggerClient, SemanticClient {
-    /// @notice The model of the devices' messages, and its two properties: the nonce that a device sends, with the device
-    /// itself as subject, and the one that it heard, with the other device as subject.
+    /// @notice The model of the devices' messages. It has two properties: the nonce that a device sent, whose subject
+    /// is the device itself, and the nonce that it received, whose subject is the other device.
     bytes32 public immutable model;
     bytes32 internal constant SENT = keccak256("urn:pervade:property:nonceSent");
-    bytes32 internal constant HEARD = keccak256("urn:pervade:property:nonceHeard");
+    bytes32 internal constant RECEIVED = keccak256("urn:pervade:property:nonceReceived");
 
     bytes32 public immutable courier;
     bytes32 public immutable door;
@@ -36,10 +37,10 @@ contract Encounter is TriggerClient, SemanticClient {
     function arm() external payable {
         if (msg.sender != customer) revert NotCustomer(msg.sender);
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _watchEncounter(courier, door, 30, 0);
+        trigger = _createEncounterTrigger(courier, door, 30, 0);
     }
 
-    /// @notice When the deadline has passed, gives back the price, if nobody earned it, and what the watching did not use.
+    /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
     function refund() external {
         if (block.timestamp <= deadline) revert TooEarly(deadline);
         (uint256 unused,) = TRIGGERS.balanceOf(address(this));
@@ -47,29 +48,30 @@ contract Encounter is TriggerClient, SemanticClient {
         _payAll(customer);
     }
 
-    /// @dev Money moves: what gateways say of a thing is not enough.
-    function _leastVoucher() internal pure override returns (IThings.Voucher) {
-        return IThings.Voucher.Thing;
+    /// @dev The trigger releases funds, so it requires device signatures instead of gateway attestations.
+    function _minTrustLevel() internal pure override returns (IThings.TrustLevel) {
+        return IThings.TrustLevel.Device;
     }
 
     function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64) internal override {
         if (delivered || block.timestamp > deadline) return;
-        if (!_heard(courier, door) || !_heard(door, courier)) return;
+        if (!_receivedNonce(courier, door) || !_receivedNonce(door, courier)) return;
         delivered = true;
         _payAll(supplier);
     }
 
     function _payAll(address to) private {
         (bool sent,) = to.call{value: address(this).balance}("");
-        require(sent, "the payment was refused");
+        require(sent, "payment failed");
     }
 
-    /// @dev Whether a device heard the nonce that the other one sent, by what both signed.
-    function _heard(bytes32 listener, bytes32 sender) private view returns (bool) {
-        requireVoucher(listener, sender, model, HEARD, ISemantics.Voucher.Thing);
-        requireVoucher(sender, sender, model, SENT, ISemantics.Voucher.Thing);
-        ISemantics.Observation memory heard = SEMANTICS.latest(listener, sender, model, HEARD);
+    /// @dev Returns whether `listener` received the nonce that `sender` sent. Both values must be signed by their
+    /// devices.
+    function _receivedNonce(bytes32 listener, bytes32 sender) private view returns (bool) {
+        requireTrustLevel(listener, sender, model, RECEIVED, ISemantics.TrustLevel.Device);
+        requireTrustLevel(sender, sender, model, SENT, ISemantics.TrustLevel.Device);
+        ISemantics.Observation memory received = SEMANTICS.latest(listener, sender, model, RECEIVED);
         ISemantics.Observation memory sent = SEMANTICS.latest(sender, sender, model, SENT);
-        return keccak256(heard.data) == keccak256(sent.data);
+        return keccak256(received.data) == keccak256(sent.data);
     }
 }

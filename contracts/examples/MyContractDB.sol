@@ -3,12 +3,12 @@ pragma solidity ^0.8.24;
 
 import {DatabaseClient} from "../DatabaseClient.sol";
 
-/// @title The paper's contract with a database of its own: readings of sensors, kept apart from the contract's code
-/// @notice Whoever registered a sensor writes its readings; everybody reads them.
+/// @title Stores sensor readings in the Contract Database, as in the paper's example
+/// @notice Only the account that registered a sensor can write its readings. Anyone can read them.
 contract MyContractDB is DatabaseClient {
     struct Sensor {
         address owner;
-        string place;
+        string location;
     }
 
     bytes32 internal constant SENSORS = "sensors";
@@ -18,9 +18,9 @@ contract MyContractDB is DatabaseClient {
 
     constructor(bytes32 inherited) DatabaseClient(inherited, msg.sender) {}
 
-    function register(bytes32 sensor, string calldata place) external {
+    function register(bytes32 sensor, string calldata location) external {
         if (_exists(SENSORS, sensor)) revert AlreadyRegistered(sensor);
-        _put(SENSORS, sensor, abi.encode(Sensor(msg.sender, place)));
+        _put(SENSORS, sensor, abi.encode(Sensor(msg.sender, location)));
     }
 
     function record(bytes32 sensor, uint64 timeMs, int64 value) external virtual {

@@ -3,8 +3,8 @@ pragma solidity ^0.8.24;
 
 import {MyContractDB} from "./MyContractDB.sol";
 
-/// @title The next version: same data, and an alarm that the first one did not have
-/// @notice Deploy it with the database of the first version, then let the first one `handOver` to it.
+/// @title The second version of MyContractDB, which keeps the data and adds an alarm
+/// @notice Deploy it with the database of the first version, then call `handOver` on the first version.
 contract MyContractDBV2 is MyContractDB {
     bytes32 internal constant ALARMS = "alarms";
 

@@ -5,9 +5,9 @@ import {ISemantics} from "../ISemantics.sol";
 import {IThings} from "../IThings.sol";
 import {ThingClient} from "../ThingClient.sol";
 
-/// @title The paper's query: what does it cost to ship a device?
-/// @notice A service is asked by name. More than two thirds of its gateways must have got the same answer; what it says is
-/// read through a mapping, so that the cost is an exact number here.
+/// @title Queries a service for the cost of shipping a device, as in the paper's example
+/// @notice More than two thirds of the service's gateways must return the same response. A mapping decodes the
+/// response, so the contract receives the cost as an exact number.
 contract ShippingCost is ThingClient {
     bytes32 public immutable service;
     bytes32 public immutable mapping_;
@@ -21,7 +21,7 @@ contract ShippingCost is ThingClient {
 
     mapping(bytes32 device => Cost) public costOf;
     mapping(uint256 requestId => bytes32 device) public deviceOf;
-    /// @notice Of devices whose cost nobody could tell, why.
+    /// @notice The failure code for each device whose request failed.
     mapping(bytes32 device => uint16 code) public failureOf;
 
     constructor(bytes32 service_, bytes32 mappingId) {
@@ -29,11 +29,11 @@ contract ShippingCost is ThingClient {
         mapping_ = mappingId;
     }
 
-    /// @param device a name without quotes and backslashes
+    /// @param device The device's name. It must not contain quotes or backslashes.
     function ask(string calldata device) external payable returns (uint256 requestId) {
         bytes memory input = abi.encodePacked('{"uriVariables":{"device":"', device, '"}}');
         requestId = _request(
-            service, IThings.Operation.ReadProperty, "ShipmentCost", input, IThings.Agreement.Identical, mapping_
+            service, IThings.Operation.ReadProperty, "ShipmentCost", input, IThings.Aggregation.Identical, mapping_
         );
         deviceOf[requestId] = keccak256(bytes(device));
     }

@@ -4,22 +4,22 @@ pragma solidity ^0.8.24;
 import {IThings} from "../IThings.sol";
 import {ThingClient} from "../ThingClient.sol";
 
-/// @title The smallest contract that reads a sensor
+/// @title A minimal contract that reads a sensor
 contract Thermometer is ThingClient {
     bytes32 public immutable sensor;
-    /// @notice What the sensor said last, as it said it.
+    /// @notice The sensor's latest response, undecoded.
     string public reading;
-    /// @notice Why it said nothing; 0 if it did.
+    /// @notice The failure code of the latest request, or 0 if it succeeded.
     uint16 public failure;
 
-    /// @param id the sensor's id, as registered
+    /// @param id The ID under which the sensor is registered.
     constructor(string memory id) {
         sensor = keccak256(bytes(id));
     }
 
-    /// @notice Asks the sensor; the value sent pays for the answer.
+    /// @notice Requests the temperature. The value sent pays for the request.
     function ask() external payable returns (uint256 requestId) {
-        return _read(sensor, "temperature", IThings.Agreement.Gateway);
+        return _read(sensor, "temperature", IThings.Aggregation.Gateway);
     }
 
     function _onResult(uint256, bytes calldata result) internal override {

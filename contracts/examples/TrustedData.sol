@@ -5,20 +5,20 @@ import {DatabaseClient} from "../DatabaseClient.sol";
 import {IThings} from "../IThings.sol";
 import {ThingClient} from "../ThingClient.sol";
 
-/// @title Data from outside that proves itself
-/// @notice `ask` gets what a provider signed, `askFile` bytes of a file by its content identifier. Who brought it does not
-/// matter: the proof is checked before the callback. Anybody may ask for any file, so files are kept apart from what the provider
-/// says.
+/// @title Fetches verifiable off-chain data
+/// @notice `ask` fetches data signed by a provider, and `askFile` fetches part of a file by its content identifier. The
+/// precompile verifies the proof before the callback, so the gateway need not be trusted. Anyone can request any file,
+/// so files are stored separately from the provider's data.
 contract TrustedData is ThingClient, DatabaseClient {
-    bytes32 private constant ANSWERS = "answers";
+    bytes32 private constant RESPONSES = "responses";
     bytes32 private constant FILES = "files";
-    /// @dev The longest value of the Contract Database.
+    /// @dev The maximum size of a value in the Contract Database.
     uint32 private constant FILE_BYTES_MAX = 24 * 1024;
 
     bytes32 public immutable thing;
     bytes32 public immutable provider;
     uint16 public failure;
-    /// @dev Of requests for files: the key of what was asked for.
+    /// @dev The database key under which the result of each file request is stored.
     mapping(uint256 requestId => bytes32 key) private _files;
 
     constructor(bytes32 thing_, bytes32 provider_) DatabaseClient(0, msg.sender) {
@@ -26,35 +26,35 @@ contract TrustedData is ThingClient, DatabaseClient {
     }
 
     function ask(string calldata property) external payable returns (uint256 requestId) {
-        IThings.Request memory asked =
-            _asked(thing, IThings.Operation.ReadProperty, property, "", IThings.Agreement.Gateway, 0);
-        return DATABASE.fetch{value: msg.value}(provider, asked);
+        IThings.Request memory request =
+            _buildRequest(thing, IThings.Operation.ReadProperty, property, "", IThings.Aggregation.Gateway, 0);
+        return DATABASE.fetch{value: msg.value}(provider, request);
     }
 
-    /// @param length 0 for the whole file
+    /// @param length The number of bytes to fetch, or 0 for the whole file.
     function askFile(bytes calldata cid, uint64 offset, uint32 length) external payable returns (uint256 requestId) {
-        IThings.Request memory asked =
-            _asked(thing, IThings.Operation.ReadProperty, "file", "", IThings.Agreement.Gateway, 0);
-        asked.maxResultBytes = length == 0 ? FILE_BYTES_MAX : length;
-        // What keeping so much takes. A callback with too little gas loses nothing: `resumeWithGas` repeats it.
-        asked.callbackGas = 250_000 + 70 * asked.maxResultBytes;
-        requestId = DATABASE.fetchContent{value: msg.value}(cid, offset, length, asked);
+        IThings.Request memory request =
+            _buildRequest(thing, IThings.Operation.ReadProperty, "file", "", IThings.Aggregation.Gateway, 0);
+        request.maxResultBytes = length == 0 ? FILE_BYTES_MAX : length;
+        // Enough gas to store the result. If the callback still runs out of gas, `retryCallbackWithGas` can repeat it.
+        request.callbackGas = 250_000 + 70 * request.maxResultBytes;
+        requestId = DATABASE.fetchContent{value: msg.value}(cid, offset, length, request);
         _files[requestId] = keccak256(abi.encode(cid, offset, length));
     }
 
-    /// @notice What the provider said last; nothing before that.
+    /// @notice Returns the provider's latest data, or empty bytes if none has arrived yet.
     function data() external view returns (bytes memory) {
-        return _exists(ANSWERS, "latest") ? _get(ANSWERS, "latest") : bytes("");
+        return _exists(RESPONSES, "latest") ? _get(RESPONSES, "latest") : bytes("");
     }
 
-    /// @notice What `askFile` got for the same arguments.
+    /// @notice Returns the bytes that `askFile` fetched for the same arguments.
     function file(bytes calldata cid, uint64 offset, uint32 length) external view returns (bytes memory) {
         return _get(FILES, keccak256(abi.encode(cid, offset, length)));
     }
 
     function _onResult(uint256 requestId, bytes calldata result) internal override {
         bytes32 key = _files[requestId];
-        if (key == 0) _put(ANSWERS, "latest", result);
+        if (key == 0) _put(RESPONSES, "latest", result);
         else _put(FILES, key, result);
         failure = 0;
     }

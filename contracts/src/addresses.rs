@@ -1,14 +1,14 @@
-//! Accounts of the precompiles.
+//! The addresses of the precompiles.
 use alloy_primitives::{Address, address};
 
-/// Account of the Thing Communication precompile.
+/// The address of the Things precompile.
 pub const THINGS_ADDRESS: Address = address!("0000000000000000000000000000000000007101");
-/// Account of the Contract Database precompile.
+/// The address of the Contract Database precompile.
 pub const CONTRACT_DATABASE_ADDRESS: Address = address!("0000000000000000000000000000000000007102");
-/// Account of the Semantics precompile.
+/// The address of the Semantics precompile.
 pub const SEMANTICS_ADDRESS: Address = address!("0000000000000000000000000000000000007103");
-/// Account of the Governance precompile.
+/// The address of the Governance precompile.
 pub const GOVERNANCE_ADDRESS: Address = address!("0000000000000000000000000000000000007104");
-/// The four precompile accounts, in order of address.
+/// The addresses of all four precompiles, in ascending order.
 pub const PRECOMPILE_ADDRESSES: [Address; 4] =
     [THINGS_ADDRESS, CONTRACT_DATABASE_ADDRESS, SEMANTICS_ADDRESS, GOVERNANCE_ADDRESS];

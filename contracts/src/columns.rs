@@ -1,10 +1,10 @@
-//! Columns of a table of the Contract Database: what its text says, and how a row has them.
+//! Parses the column declaration of a Contract Database table, and decodes rows with it.
 //!
 //! ```text
 //! uint8 status, address indexed customer, uint64 sorted due, bytes32 unique reference, string origin
 //!
-//! row   columns of fixed length, one after the other, as abi.encodePacked has them
-//!       then each `string` and `bytes`: length 2 bytes, its bytes
+//! row   the fixed-size columns, concatenated as by abi.encodePacked,
+//!       then each `string` and `bytes` column: a 2-byte length and the data
 //! ```
 use alloc::{
     borrow::ToOwned,
@@ -15,27 +15,27 @@ use alloc::{
 use alloy_primitives::{Address, Bytes, I256, U256};
 use core::fmt;
 
-/// Characters of a column's name.
+/// The maximum number of characters in a column name.
 const NAME_CHARS_MAX: usize = 64;
-/// Bytes of the length before a `string` or `bytes`.
+/// The size in bytes of the length prefix of a `string` or `bytes` column.
 const LENGTH_BYTES: usize = 2;
-/// Bytes that a sorted column may have.
+/// The maximum size in bytes of a sorted column.
 const SORTED_BYTES_MAX: usize = 8;
 
-/// A column.
+/// A column of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
-    /// As Solidity names it.
+    /// The column's name, which is a Solidity identifier.
     pub name: String,
-    /// Its Solidity type.
+    /// The column's Solidity type.
     pub kind: ColumnKind,
-    /// How rows are found by it.
+    /// The index on the column.
     pub index: ColumnIndex,
-    /// Where it begins in a row; of a `string` and `bytes`, where the first of them does.
+    /// The byte offset in a row. All `string` and `bytes` columns have the offset at which the first of them starts.
     pub offset: usize,
 }
 
-/// A column's Solidity type; bytes of those that come in several lengths.
+/// The Solidity type of a column. Types that exist in several sizes carry their size in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnKind {
     /// `uint8` to `uint256`.
@@ -54,37 +54,37 @@ pub enum ColumnKind {
     Bytes,
 }
 
-/// How rows are found by a column.
+/// The kind of index on a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnIndex {
-    /// Not at all.
+    /// No index.
     None,
-    /// `indexed`: those with a value.
+    /// `indexed`: finds the rows with a given value.
     Equal,
-    /// `unique`: the one with a value.
+    /// `unique`: finds the only row with a given value.
     Unique,
-    /// `sorted`: those with values between two.
+    /// `sorted`: finds the rows whose value lies in a range.
     Sorted,
 }
 
-/// What a column of a row holds.
+/// The decoded value of a column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ColumnValue {
-    /// Of a `uint`.
+    /// An unsigned integer.
     Uint(U256),
-    /// Of an `int`.
+    /// A signed integer.
     Int(I256),
-    /// Of `bytes` of any length.
+    /// A fixed-size or dynamic byte array.
     Bytes(Bytes),
-    /// Of an `address`.
+    /// An address.
     Address(Address),
-    /// Of a `bool`.
+    /// A boolean.
     Bool(bool),
-    /// Of a `string`; what is no UTF-8 is replaced.
+    /// A string. Invalid UTF-8 is replaced with U+FFFD.
     String(String),
 }
 
-/// Why a text is no list of columns.
+/// An invalid column declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnsError(String);
 
@@ -97,31 +97,33 @@ impl fmt::Display for ColumnsError {
 impl core::error::Error for ColumnsError {}
 
 impl Column {
-    /// Reads a list of columns.
+    /// Parses a comma-separated column declaration.
     ///
     /// # Errors
-    /// An unknown type or name, a name that is there twice, a column of fixed length after one of any length, or one that
-    /// cannot be found by what it should.
+    /// Returns an error if a type or name is invalid, a name occurs twice, a fixed-size column follows a dynamic one,
+    /// or a column's type does not support its index.
     pub fn parse_all(text: &str) -> Result<Vec<Self>, ColumnsError> {
         let mut columns: Vec<Self> = Vec::new();
         let mut offset = 0usize;
         for part in text.split(',') {
             let mut column = Self::parse(part.trim())?;
-            let refuse = |reason: &str| Err(ColumnsError(format!("{}: {reason}", column.name)));
+            let reject = |reason: &str| Err(ColumnsError(format!("{}: {reason}", column.name)));
             if columns.iter().any(|other| other.name == column.name) {
-                return refuse("there are two columns of this name");
+                return reject("there are two columns with this name");
             }
             let length = column.kind.bytes();
             if length.is_some() && columns.last().is_some_and(|last| last.kind.bytes().is_none()) {
-                return refuse("columns of fixed length come before string and bytes");
+                return reject("fixed-size columns must come before string and bytes columns");
             }
             match (column.index, length) {
                 (ColumnIndex::None, _) => {}
-                (_, None) => return refuse("rows are not found by string and bytes: keep a hash beside it"),
+                (_, None) => {
+                    return reject("string and bytes columns cannot be indexed; index a hash of the value instead");
+                }
                 (ColumnIndex::Sorted, Some(length))
                     if length > SORTED_BYTES_MAX || !matches!(column.kind, ColumnKind::Uint(_)) =>
                 {
-                    return refuse("only uint8 to uint64 are sorted");
+                    return reject("only uint8 to uint64 columns can be sorted");
                 }
                 _ => {}
             }
@@ -133,26 +135,30 @@ impl Column {
     }
 
     fn parse(text: &str) -> Result<Self, ColumnsError> {
-        let refuse = |reason: &str| ColumnsError(format!("{text:?} {reason}"));
+        let reject = |reason: &str| ColumnsError(format!("{text:?} {reason}"));
         let words: Vec<&str> = text.split_whitespace().collect();
         let (kind, index, name) = match words.as_slice() {
             [kind, name] => (*kind, ColumnIndex::None, *name),
             [kind, "indexed", name] => (*kind, ColumnIndex::Equal, *name),
             [kind, "unique", name] => (*kind, ColumnIndex::Unique, *name),
             [kind, "sorted", name] => (*kind, ColumnIndex::Sorted, *name),
-            _ => return Err(refuse("is no column: a type, perhaps indexed, unique or sorted, and a name")),
+            _ => {
+                return Err(reject(
+                    "is not a column; expected a type, optionally indexed, unique or sorted, and a name",
+                ));
+            }
         };
-        let kind = ColumnKind::parse(kind).ok_or_else(|| refuse("has no type of Solidity that columns can have"))?;
+        let kind = ColumnKind::parse(kind).ok_or_else(|| reject("does not have a supported Solidity type"))?;
         let is_name = name.len() <= NAME_CHARS_MAX
             && name.starts_with(|first: char| first.is_ascii_lowercase())
             && name.chars().all(|character| character.is_ascii_alphanumeric());
         if !is_name {
-            return Err(refuse("has no name of letters and digits that begins with a small letter"));
+            return Err(reject("needs a name of letters and digits that starts with a lowercase letter"));
         }
         Ok(Self { name: name.to_owned(), kind, index, offset: 0 })
     }
 
-    /// What a row has in its columns; `None` if it ends before.
+    /// Decodes the values of a row. Returns `None` if the row is too short.
     pub fn read_all(columns: &[Self], row: &[u8]) -> Option<Vec<ColumnValue>> {
         let mut rest = row;
         let mut values = Vec::with_capacity(columns.len());
@@ -196,7 +202,7 @@ impl ColumnKind {
         }
     }
 
-    /// Its bytes in a row; `None` if they differ.
+    /// Returns the size in bytes, or `None` for a dynamic type.
     pub fn bytes(self) -> Option<usize> {
         match self {
             Self::Uint(bytes) | Self::Int(bytes) | Self::FixedBytes(bytes) => Some(bytes),
@@ -218,7 +224,7 @@ impl ColumnKind {
     }
 }
 
-/// A number in two's complement, of any length up to 32 bytes.
+/// Decodes a big-endian two's complement number of up to 32 bytes.
 fn signed(bytes: &[u8]) -> I256 {
     let is_negative = bytes.first().is_some_and(|first| first & 0x80 != 0);
     let mut word = [if is_negative { 0xff } else { 0 }; 32];
@@ -251,7 +257,7 @@ mod tests {
         "uint8 status, address indexed customer, int16 degrees, bytes2 unique code, string origin, bytes note";
 
     #[test]
-    fn rows_are_read_by_their_columns() {
+    fn decodes_rows_by_their_columns() {
         let columns = Column::parse_all(SHIPMENT).unwrap();
         let offsets: Vec<_> = columns.iter().map(|column| column.offset).collect();
         assert_eq!(offsets, [0, 1, 21, 23, 25, 25]);
@@ -270,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_column_is_refused() {
+    fn rejects_invalid_declarations() {
         for wrong in [
             "",
             "uint8",

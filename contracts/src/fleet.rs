@@ -1,25 +1,31 @@
-//! Fleets: a Thing Model (W3C WoT Thing Description 1.1, chapter 9) whose placeholders, `{{NAME}}`, each instance fills in.
+//! Derives the IDs and Thing Descriptions of a fleet's instances from its Thing Model.
+//!
+//! A Thing Model (W3C WoT Thing Description 1.1, chapter 9) contains placeholders of the form `{{NAME}}`. Each instance
+//! supplies a value for each of them.
 use crate::limits::{FLEET_VALUE_BYTES_MAX, THING_ID_BYTES_MAX};
 use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolValue;
 
-/// The `@type` of a Thing Model, as it stands in JSON.
+/// The `@type` of a Thing Model, as a JSON string.
 pub const MODEL_TYPE: &str = "\"tm:ThingModel\"";
-/// What has a meaning in JSON strings, URLs or MQTT topics.
+/// The characters that values may not contain, because they are special in JSON strings, URLs or MQTT topics.
 const RESERVED: &str = "\"\\/+#{}%?&";
 
-/// The first placeholder of a text: what is before it, its name, and what is after it. Names are letters, digits and `_`.
+/// Finds the first placeholder and returns the text before it, its name and the text after it.
+///
+/// A name consists of ASCII letters, digits and `_`.
 pub fn split_placeholder(text: &str) -> Option<(&str, &str, &str)> {
     text.match_indices('{').find_map(|(start, _)| {
         let (before, rest) = text.split_at_checked(start)?;
         let rest = rest.strip_prefix("{{")?;
-        let (name, rest) = rest.split_at_checked(rest.find(|one: char| !one.is_ascii_alphanumeric() && one != '_')?)?;
+        let (name, rest) = rest
+            .split_at_checked(rest.find(|character: char| !character.is_ascii_alphanumeric() && character != '_')?)?;
         (!name.is_empty()).then_some((before, name, rest.strip_prefix("}}")?))
     })
 }
 
-/// The variables of a fleet: the placeholders of its id and its model, sorted by name. Values of instances are in this order.
+/// Returns the names of the placeholders in a fleet's ID and model, sorted. Instances list their values in this order.
 pub fn variables<'a>(fleet_id: &'a str, model: &'a str) -> Vec<&'a str> {
     let mut names = BTreeSet::new();
     for mut text in [fleet_id, model] {
@@ -31,14 +37,14 @@ pub fn variables<'a>(fleet_id: &'a str, model: &'a str) -> Vec<&'a str> {
     names.into_iter().collect()
 }
 
-/// The id of an instance: that of its fleet with these values, percent-encoded.
+/// Returns the ID of an instance by substituting its percent-encoded values into the fleet's ID.
 ///
 /// # Errors
-/// A value is missing or not allowed, or the id is too long.
+/// Returns an error if a value is missing or invalid, or if the ID is too long.
 pub fn instance_id<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<String, String> {
     for (name, value) in values {
         let (name, value) = (name.as_ref(), value.as_ref());
-        let is_reserved = |one: char| one.is_ascii_control() || RESERVED.contains(one);
+        let is_reserved = |character: char| character.is_ascii_control() || RESERVED.contains(character);
         if value.len() > FLEET_VALUE_BYTES_MAX || matches!(value, "" | "." | "..") || value.contains(is_reserved) {
             return Err(format!("{name} must have 1 to {FLEET_VALUE_BYTES_MAX} bytes, and none of {RESERVED}"));
         }
@@ -57,15 +63,15 @@ pub fn instance_id<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<S
     Ok(id)
 }
 
-/// What names an instance on the chain.
+/// Returns the 32-byte on-chain identifier of an instance.
 pub fn instance_name(fleet: B256, id: &str) -> B256 {
     keccak256((fleet, id).abi_encode_params())
 }
 
-/// The Thing Description of the instance with this id and these values.
+/// Returns the Thing Description of the instance with the given ID and values.
 ///
 /// # Errors
-/// A value is missing.
+/// Returns an error if a value is missing.
 pub fn describe(model: &str, (fleet_id, id): (&str, &str), values: &[(&str, &str)]) -> Result<String, String> {
     let model = model.replace(MODEL_TYPE, "\"Thing\"").replace(&format!("\"{fleet_id}\""), &format!("\"{id}\""));
     fill(&model, values, String::push_str)
@@ -89,12 +95,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_are_sorted_and_other_braces_are_left_alone() {
+    fn variables_are_sorted_and_other_braces_are_ignored() {
         assert_eq!(variables("urn:x:{{EUI}}", r#"{"a":{"b":"{{APP}}/{{{EUI}}}{?q}{{}}{{a b}}"}}"#), ["APP", "EUI"]);
     }
 
     #[test]
-    fn a_value_is_encoded_in_the_id_and_plain_elsewhere() {
+    fn values_are_percent_encoded_only_in_the_id() {
         let (fleet, values) = ("urn:x:{{N}}", [("N", "Küche 1")]);
         let id = instance_id(fleet, &values).unwrap();
         let described = describe(r#"["tm:ThingModel","urn:x:{{N}}","z/{{N}}"]"#, (fleet, &id), &values);
@@ -102,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn values_and_ids_end_at_their_limits() {
+    fn enforces_limits_on_values_and_ids() {
         let id = |fleet: &str, value: &str| instance_id(fleet, &[("N", value)]);
         let longest = "x".repeat(FLEET_VALUE_BYTES_MAX);
         assert_eq!(id("{{N}}{{N}}{{N}}{{N}}", &longest).unwrap().len(), THING_ID_BYTES_MAX);

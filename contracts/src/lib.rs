@@ -1,16 +1,17 @@
-//! The four precompiles as callers see them: one language for the chain, gateways and devices.
+//! The public interface of the four precompiles, shared by the node, gateways, SDKs and firmware.
 //!
 //! ```text
 //!  I….sol ──► abi         calls, events and errors
-//!             addresses   where the precompiles are
-//!             columns     what rows of the Contract Database hold
-//!             fleet       how a Thing Model becomes the descriptions of its instances
-//!             limits      what they take
-//!             signed      what things and gateways sign (EIP-712)
-//!             requests    what logs say of requests
+//!             errors      English messages for revert data
+//!             addresses   the addresses of the precompiles
+//!             columns     the row format of the Contract Database
+//!             fleet       Thing Descriptions derived from a Thing Model
+//!             limits      limits on arguments
+//!             signed      the EIP-712 structs that devices and gateways sign
+//!             requests    request status and trust levels, decoded from logs
 //! ```
 //!
-//! No I/O, no `std`, nothing of how the precompiles work.
+//! The crate is `no_std` and performs no I/O. The implementation of the precompiles is in `pervade-precompiles`.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![no_std]
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::arithmetic_side_effects)]
@@ -20,17 +21,19 @@ extern crate alloc;
 
 pub mod addresses;
 mod columns;
+mod errors;
 pub mod fleet;
 pub mod limits;
 mod requests;
 mod signed;
 
-pub use abi::{IContractDatabase, IGovernance, ISemantics, IThings};
+pub use abi::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
-pub use requests::{RequestEvent, request_event, voucher_of};
-pub use signed::{Answer, Custody, DeviceMessage, Fetch, Register, SignedAnswer, Takeover, digest, domain};
+pub use errors::explain_revert;
+pub use requests::{RequestEvent, request_event, trust_level_of};
+pub use signed::{Custody, DeviceMessage, Fetch, Register, SignedResponse, Takeover, ThingResponse, digest, domain};
 
-/// The `mappingId` of a message which says that its thing has gone offline.
+/// The `mappingId` of a death certificate, which is a message that marks its thing as offline.
 pub const OFFLINE_MAPPING: alloy_primitives::B256 = alloy_primitives::B256::with_last_byte(1);
 
 #[allow(missing_docs)]

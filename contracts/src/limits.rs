@@ -1,80 +1,91 @@
-//! What the precompiles take from their callers. Nodes must agree on these numbers: a change makes another protocol.
+//! The limits that the precompiles enforce on their arguments. They are consensus rules, so changing one is a hard
+//! fork.
 
-/// Gas that every chain allows a transaction (EIP-7825). A chain may allow more.
+/// The transaction gas limit that every chain supports (EIP-7825). A chain may allow more.
 pub const TRANSACTION_GAS_MAX: u64 = 1 << 24;
-/// Entries of a page of a list that a precompile answers with.
+/// The maximum number of entries in a page that a precompile returns.
 pub const PAGE_ENTRIES_MAX: usize = 256;
 
 // --- Things ---------------------------------------------------------------------------------------------
 
-/// A Thing Description, bytes. What node-wot serves of a thing with two properties on a machine with two addresses has 11 KB.
+/// The maximum size of a Thing Description in bytes. For comparison, node-wot serves 11 KB for a thing with two
+/// properties on a host with two addresses.
 pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
-/// Nesting of a Thing Description: twice what the examples of the standard have.
+/// The maximum nesting depth of a Thing Description. It is twice the depth of the examples in the standard.
 pub const DESCRIPTION_DEPTH_MAX: usize = 32;
-/// A thing's id, bytes: URIs are far shorter.
+/// The maximum size of a thing's ID in bytes.
 pub const THING_ID_BYTES_MAX: usize = 256;
-/// Variables of a fleet.
+/// The maximum number of variables of a fleet.
 pub const FLEET_VARIABLES_MAX: usize = 8;
-/// The value of a fleet's variable, bytes: a UUID has 36.
+/// The maximum size of a fleet variable's value in bytes. A UUID takes 36.
 pub const FLEET_VALUE_BYTES_MAX: usize = 64;
-/// Instances of one `enroll`: with the longest values they fit a transaction's gas.
+/// The maximum number of instances in one `enroll` call. This many fit in a transaction's gas even with the longest
+/// values.
 pub const ENROLL_INSTANCES_MAX: usize = 96;
-/// A thing's key, bytes: an uncompressed point (SEC 1).
+/// The maximum size of a thing's public key in bytes, which is that of an uncompressed curve point (SEC 1).
 pub const THING_KEY_BYTES_MAX: usize = 65;
-/// A signature of a thing or gateway, bytes: a COSE_Sign1 fits.
+/// The maximum size of a device or gateway signature in bytes. It is large enough for a COSE_Sign1.
 pub const SIGNATURE_BYTES_MAX: usize = 1_024;
-/// Payload of a thing's message, bytes.
+/// The maximum size of a message's payload in bytes.
 pub const PAYLOAD_BYTES_MAX: usize = 24 << 10;
-/// Messages of a batch.
+/// The maximum number of messages in a batch.
 pub const BATCH_MESSAGES_MAX: usize = 256;
-/// How far a message may claim to be ahead of the block's time, milliseconds.
+/// The maximum number of milliseconds by which an observation time may lie after the block time.
 pub const OBSERVED_AHEAD_MS_MAX: u64 = 30_000;
-/// What gateways take for now when they read an answer through a mapping, seconds since 1970: so all of them read the same, `5 s ago` too. The
-/// chain moves times up to it to when the answer was observed. No thing speaks of the years up to 1978; clocks that were never set begin in 1980.
+/// The fixed Unix time, in seconds, that gateways use as "now" when they decode a response with a mapping.
+///
+/// With a fixed time, all gateways get the same result even for relative timestamps such as "5 s ago". The chain then
+/// shifts timestamps up to this value to the time at which the response was observed. The value lies in 1978, before
+/// any real timestamp: even clocks that were never set start in 1980.
 pub const READ_AT_SECONDS: u64 = 1 << 28;
-/// How long gateways that vouch for a thing may take to say the same message, seconds of block time. The same payload after that is a new
-/// message. Twice as long as a gateway waits at most before it takes over from three others.
+/// The time in which a thing's gateways must attest the same message, in seconds of block time.
+///
+/// After this time, the same payload is a new message. It is twice the longest time that a gateway waits before it
+/// takes over from three others.
 pub const SAME_MESSAGE_SECONDS: u64 = 60;
-/// Triggers on a property of a thing: each observation looks at all of them.
+/// The maximum number of triggers on one property of a thing. Each observation evaluates all of them.
 pub const WATCHERS_MAX: u64 = 64;
-/// Radius of a colocation trigger, metres.
-pub const RADIUS_METRES_MAX: u32 = 100_000;
-/// Gas that a callback or action may ask for.
+/// The maximum radius of a `Colocated` trigger in meters.
+pub const RADIUS_METERS_MAX: u32 = 100_000;
+/// The maximum gas limit of a callback or trigger action.
 pub const CALLBACK_GAS_MAX: u32 = 2_000_000;
-/// Shortest period of `Every`, seconds.
+/// The minimum period of an `Every` trigger in seconds.
 pub const TRIGGER_INTERVAL_SECONDS_MIN: u64 = 1;
-/// Input of a request, bytes.
+/// The maximum size of a request's input in bytes.
 pub const REQUEST_INPUT_BYTES_MAX: usize = 8 << 10;
-/// Result of a request, bytes.
+/// The maximum size of a request's result in bytes.
 pub const REQUEST_RESULT_BYTES_MAX: usize = 4 << 10;
-/// Result of a request for content, bytes: as much as a value of the Contract Database.
+/// The maximum size of a content request's result in bytes. It equals the maximum size of a Contract Database value.
 pub const CONTENT_RESULT_BYTES_MAX: usize = DATABASE_VALUE_BYTES_MAX;
-/// Blocks that prove content, in one report, bytes: a node and two leaves of 32 KiB each. A transaction carries them.
+/// The maximum total size in bytes of the blocks that prove content in one report. It allows one inner node and two
+/// leaves of 32 KiB each, which fit in a transaction.
 pub const CONTENT_PROOF_BYTES_MAX: usize = 96 << 10;
-/// Name of an affordance, bytes.
+/// The maximum size of an affordance name in bytes.
 pub const AFFORDANCE_BYTES_MAX: usize = 128;
-/// Attempts of a request.
+/// The maximum number of attempts for a request.
 pub const REQUEST_ATTEMPTS_MAX: u8 = 16;
-/// Open requests of a thing.
+/// The maximum number of open requests to one thing.
 pub const THING_REQUESTS_MAX: u64 = 256;
-/// Open requests of a requester.
+/// The maximum number of open requests of one requester.
 pub const REQUESTER_REQUESTS_MAX: u64 = 4_096;
-/// Life of a request, seconds: 30 days.
+/// The maximum lifetime of a request in seconds (30 days).
 pub const REQUEST_SECONDS_MAX: u64 = 30 * 86_400;
-/// Gateways that a request may be served by: each one's signature is in the report.
+/// The maximum number of gateways of a request. A report can contain a signature from each of them.
 pub const REQUEST_GATEWAYS_MAX: usize = 64;
 
 // --- Contract Database ----------------------------------------------------------------------------------
 
-/// A value of the Contract Database, bytes: the largest code of a contract (EIP-170), with which it shares its table.
+/// The maximum size of a Contract Database value in bytes. It equals the maximum contract code size (EIP-170), because
+/// blobs and code are stored in the same table.
 pub const DATABASE_VALUE_BYTES_MAX: usize = 24 * 1024;
-/// Keys of one `getMany`.
+/// The maximum number of keys in one `getMany` call.
 pub const DATABASE_KEYS_MAX: usize = 256;
-/// Rows of one `putMany`, entries of one `appendMany`: as many new rows of 320 bytes as a transaction's gas pays for.
+/// The maximum number of rows in one `putMany` call, or entries in one `appendMany` call. A transaction's gas pays for
+/// this many new rows of 320 bytes.
 pub const DATABASE_WRITES_MAX: usize = 128;
-/// Columns of a table, as text, bytes.
+/// The maximum size of a table's column declaration in bytes.
 pub const DATABASE_COLUMNS_BYTES_MAX: usize = 1_024;
-/// Indexes of a table.
+/// The maximum number of indexes of a table.
 pub const DATABASE_INDEXES_MAX: usize = 8;
-/// Keys of a provider. An answer costs a signature check for each.
+/// The maximum number of keys of a provider. Verifying a response costs up to one signature check for each key.
 pub const DATABASE_PROVIDER_KEYS_MAX: usize = 16;

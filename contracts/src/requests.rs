@@ -1,28 +1,28 @@
-//! What a block's logs say of requests, and of who vouched.
+//! Decodes request status changes and trust levels from logs.
 use crate::{
     ISemantics,
-    IThings::{self, Status, Voucher},
+    IThings::{self, Status, TrustLevel},
     addresses::THINGS_ADDRESS,
 };
 use alloy_primitives::{Address, B256, Log, U256};
 use alloy_sol_types::SolEvent;
 
-/// A request was made, or came to another status.
+/// The creation of a request, or a change of its status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestEvent {
-    /// Its id.
+    /// The request's ID.
     pub request_id: U256,
-    /// `IThings.Status` from now on.
+    /// The new `IThings.Status`.
     pub status: u8,
-    /// Failure code; 0 for none.
+    /// The failure code, or 0.
     pub code: u16,
-    /// keccak256 of the result.
+    /// The keccak256 hash of the result.
     pub result_hash: B256,
-    /// The thing that is asked and the contract that asks, if it was just made.
+    /// The target thing and the requester, if the log announces a new request.
     pub made: Option<(B256, Address)>,
 }
 
-/// What a log says of a request.
+/// Decodes a `Requested` or `StatusChanged` log of the Things precompile. Returns `None` for any other log.
 pub fn request_event(log: &Log) -> Option<RequestEvent> {
     if log.address != THINGS_ADDRESS {
         return None;
@@ -51,24 +51,28 @@ pub fn request_event(log: &Log) -> Option<RequestEvent> {
     None
 }
 
-/// Whose word made an observation count, by the log that tells of it: the transaction's logs, and this one's place among them.
-/// `IThings.Voucher`, and the gateway if it was one's word alone. `None` for what no thing said.
-pub fn voucher_of(logs: &[Log], place: usize) -> Option<(u8, Option<Address>)> {
-    let observed = ISemantics::Observed::decode_log(logs.get(place)?).ok()?;
-    // Accounts stand in 20 of the 32 bytes.
+/// Returns the `IThings.TrustLevel` of the `Observed` log at `index` in a transaction's logs.
+///
+/// The address of the gateway is included if a single gateway attested the observation. Returns `None` if the log is
+/// not an observation of a thing.
+pub fn trust_level_of(logs: &[Log], index: usize) -> Option<(u8, Option<Address>)> {
+    let observed = ISemantics::Observed::decode_log(logs.get(index)?).ok()?;
+    // An account occupies only the last 20 of the 32 bytes.
     if observed.source.0.iter().take(12).all(|byte| *byte == 0) {
         return None;
     }
-    let before = logs.get(..place)?.iter().rev().filter(|log| log.address == THINGS_ADDRESS);
+    let before = logs.get(..index)?.iter().rev().filter(|log| log.address == THINGS_ADDRESS);
     let mut of_thing = before.filter(|log| log.topics().get(1) == Some(&observed.source));
-    let vouched = of_thing.find_map(|log| match log.topics().first() {
+    let attested = of_thing.find_map(|log| match log.topics().first() {
         Some(kind) if *kind == IThings::Published::SIGNATURE_HASH => Some(None),
-        Some(kind) if *kind == IThings::Vouched::SIGNATURE_HASH => IThings::Vouched::decode_log(log).ok().map(Some),
+        Some(kind) if *kind == IThings::GatewayAttested::SIGNATURE_HASH => {
+            IThings::GatewayAttested::decode_log(log).ok().map(Some)
+        }
         _ => None,
     });
-    Some(match vouched.flatten() {
-        Some(event) => (event.voucher as u8, (event.voucher == Voucher::Gateway).then_some(event.gateway)),
-        None => (Voucher::Thing as u8, None),
+    Some(match attested.flatten() {
+        Some(event) => (event.trustLevel as u8, (event.trustLevel == TrustLevel::Gateway).then_some(event.gateway)),
+        None => (TrustLevel::Device as u8, None),
     })
 }
 
@@ -77,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_of_the_precompile_tell_of_requests_and_others_do_not() {
+    fn decodes_only_logs_of_the_precompile() {
         let (thing, requester) = (B256::repeat_byte(1), Address::repeat_byte(2));
         let made = IThings::Requested { requestId: U256::from(7), thing, requester };
         let log = |address, event: alloy_primitives::LogData| Log { address, data: event };

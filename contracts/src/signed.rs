@@ -1,4 +1,4 @@
-//! What things and gateways sign: EIP-712 structs in the domain of Thing Communication on a chain.
+//! The EIP-712 structs that devices and gateways sign. Their domain is the Things precompile of a chain.
 use crate::{IThings, addresses::THINGS_ADDRESS};
 use alloy_primitives::B256;
 use alloy_sol_types::{Eip712Domain, SolStruct, eip712_domain};
@@ -6,11 +6,11 @@ use alloy_sol_types::{Eip712Domain, SolStruct, eip712_domain};
 #[allow(missing_docs)]
 mod structs {
     alloy_sol_types::sol! {
-        /// Signed by a thing's key when the thing is registered: its maker lets this owner have it.
+        /// Signed with a thing's key to allow `owner` to register the thing.
         struct Register { string id; address owner; }
-        /// Signed by the last key of a retired thing: another owner may have it, as this generation of it.
+        /// Signed with the last key of a retired thing to allow another owner to register it as the given generation.
         struct Takeover { string id; address owner; uint64 generation; }
-        /// A thing's own message.
+        /// A message that a device publishes.
         struct DeviceMessage {
             bytes32 thing;
             uint64 generation;
@@ -19,32 +19,33 @@ mod structs {
             bytes32 mappingId;
             bytes32 payloadHash;
         }
-        /// What a gateway, or the thing itself, says about a request.
-        struct Answer { uint256 requestId; uint32 attempt; uint16 code; bytes32 resultHash; uint64 observedAtMs; }
-        /// A gateway takes a request for a thing that is offline.
+        /// The response of a gateway or device to a request.
+        struct ThingResponse { uint256 requestId; uint32 attempt; uint16 code; bytes32 resultHash; uint64 observedAtMs; }
+        /// Signed by a gateway that holds a request while the device is offline.
         struct Custody { uint256 requestId; }
-        /// Its digest is the nonce of the attestation token that answers a request of the Contract Database.
+        /// The struct whose digest is the nonce of the attestation token for a Contract Database fetch.
         struct Fetch { uint256 requestId; }
 
-        /// An [`Answer`] in the proof of a report, which is `abi.encode(address relayer, SignedAnswer[] answers)`.
+        /// A signed [`ThingResponse`]. The proof of a report is `abi.encode(address relayer, SignedResponse[]
+        /// responses)`.
         #[derive(Debug)]
-        struct SignedAnswer {
+        struct SignedResponse {
             uint32 attempt;
             uint16 code;
-            /// Median: abi.encode(int256 number, int8 exponent), or with a mapping the encoding of one observation of a
-            /// number, which the signature is about. Else empty.
+            /// The signed result for `Median` aggregation, and otherwise empty. It is `abi.encode(int256 number, int8
+            /// exponent)`, or one encoded numeric observation if the request has a mapping.
             bytes result;
-            /// keccak256 of the result that the signature is about.
+            /// The keccak256 hash of the signed result.
             bytes32 resultHash;
             uint64 observedAtMs;
             bytes signature;
         }
     }
 }
-pub use structs::{Answer, Custody, DeviceMessage, Fetch, Register, SignedAnswer, Takeover};
+pub use structs::{Custody, DeviceMessage, Fetch, Register, SignedResponse, Takeover, ThingResponse};
 
 impl DeviceMessage {
-    /// What a thing of this generation signs for a message.
+    /// Returns the struct that the given generation of a thing signs for `message`.
     pub fn of(message: &IThings::Message, generation: u64, payload_hash: B256) -> Self {
         Self {
             thing: message.thing,
@@ -57,7 +58,7 @@ impl DeviceMessage {
     }
 }
 
-/// The domain on a chain.
+/// Returns the EIP-712 domain of a chain.
 pub fn domain(chain_id: u64) -> Eip712Domain {
     eip712_domain! {
         name: "Pervade",
@@ -67,7 +68,7 @@ pub fn domain(chain_id: u64) -> Eip712Domain {
     }
 }
 
-/// What is signed, on a chain.
+/// Returns the EIP-712 digest of a struct on a chain.
 pub fn digest<S: SolStruct>(signed: &S, chain_id: u64) -> B256 {
     signed.eip712_signing_hash(&domain(chain_id))
 }

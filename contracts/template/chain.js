@@ -1,4 +1,4 @@
-// A development chain, and what a test does with it.
+// Test helpers that start a development chain and compile and deploy contracts.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -6,11 +6,11 @@ import { basename } from 'node:path';
 import { ContractFactory, HDNodeWallet, JsonRpcProvider, Mnemonic } from 'ethers';
 import solc from 'solc';
 
-/// Until a node answers, milliseconds.
+/// The maximum time to wait for the node to become ready, in milliseconds.
 const START_MS_MAX = 20_000;
 
-// Requests are kept by time, and the first of some minutes costs more than the next ones: estimates need a margin.
-class WithMargin extends JsonRpcProvider {
+// Requests are indexed by deadline, and the first one in a time bucket costs more gas, so estimates need a margin.
+class ProviderWithGasMargin extends JsonRpcProvider {
   async estimateGas(transaction) {
     return (await super.estimateGas(transaction)) + 300_000n;
   }
@@ -24,7 +24,7 @@ const freePort = () =>
     });
   });
 
-/// Starts `pervade node --dev`, which forgets everything when it ends.
+/// Starts `pervade node --dev`, which discards its data on exit.
 export async function start() {
   const port = String(await freePort());
   const node = spawn(process.env.PERVADE_BIN ?? 'pervade', ['node', '--dev', '--http.port', port, '--ws.port', port], { stdio: 'ignore' });
@@ -32,15 +32,15 @@ export async function start() {
   node.on('error', (error) => (failure = error));
   const url = `http://127.0.0.1:${port}`;
   const end = Date.now() + START_MS_MAX;
-  while (!(await fetch(`${url}/ready`).then((answer) => answer.ok, () => false))) {
-    if (failure || node.exitCode !== null || Date.now() > end) throw new Error(`the node does not start: ${failure?.message ?? url}`);
+  while (!(await fetch(`${url}/ready`).then((response) => response.ok, () => false))) {
+    if (failure || node.exitCode !== null || Date.now() > end) throw new Error(`the node failed to start: ${failure?.message ?? url}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  const provider = new WithMargin(url, undefined, { cacheTimeout: -1, pollingInterval: 50 });
+  const provider = new ProviderWithGasMargin(url, undefined, { cacheTimeout: -1, pollingInterval: 50 });
   const phrase = Mnemonic.fromPhrase('test test test test test test test test test test test junk');
   return {
     provider,
-    /// The funded accounts, from 0 to 9.
+    /// Returns one of the funded accounts. `index` is 0 to 9.
     account: (index) => HDNodeWallet.fromMnemonic(phrase, `m/44'/60'/0'/0/${index}`).connect(provider),
     stop() {
       provider.destroy();
@@ -49,7 +49,7 @@ export async function start() {
   };
 }
 
-/// Compiles a file of this project.
+/// Compiles a Solidity file of this project.
 export function compile(file) {
   const read = (name) => ({ contents: readFileSync(name, 'utf8') });
   const settings = { evmVersion: 'cancun', optimizer: { enabled: true }, outputSelection: { '*': { '*': ['abi', 'evm.bytecode.object'] } } };
@@ -63,7 +63,7 @@ export function compile(file) {
   return { abi, bytecode: `0x${evm.bytecode.object}` };
 }
 
-/// Deploys the contract of a file.
+/// Compiles and deploys the contract in `file`.
 export async function deploy(file, inputs, signer) {
   const { abi, bytecode } = compile(file);
   const contract = await new ContractFactory(abi, bytecode, signer).deploy(...inputs);

@@ -1,19 +1,19 @@
-// A thing that says what a test wants it to say, with a gateway of its own.
+// A simulated thing with its own gateway. The test decides how it responds.
 import { AbiCoder, Contract, Wallet, hexlify, id, keccak256, toUtf8Bytes } from 'ethers';
 import { compile } from './chain.js';
 
 const THINGS = '0x0000000000000000000000000000000000007101';
-const ANSWERS = 'tuple(uint32 attempt, uint16 code, bytes result, bytes32 resultHash, uint64 observedAtMs, bytes signature)[]';
+const RESPONSES = 'tuple(uint32 attempt, uint16 code, bytes result, bytes32 resultHash, uint64 observedAtMs, bytes signature)[]';
 const TYPES = {
   Register: [{ name: 'id', type: 'string' }, { name: 'owner', type: 'address' }],
-  Answer: [
+  ThingResponse: [
     { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
     { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
   ],
 };
 
 export class Thing {
-  /// Registers a thing with these properties. `owner` pays for all that it does.
+  /// Registers a thing with these properties. `owner` pays for all of its transactions.
   static async register(thingId, properties, owner) {
     const { chainId } = await owner.provider.getNetwork();
     const thing = new Thing();
@@ -35,18 +35,18 @@ export class Thing {
     return thing;
   }
 
-  /// Lets a contract read, write, invoke and watch it.
+  /// Grants a contract permission to read, write, invoke and watch the thing.
   async allow(contract) {
     await (await this.things.grant(id(this.id), await contract.getAddress(), 15, 2n ** 64n - 1n)).wait();
   }
 
-  /// Answers its oldest open request; with a code other than 0 it fails.
-  async answer(text, code = 0) {
+  /// Responds to the thing's oldest pending request. A non-zero `code` fails the request.
+  async respond(text, code = 0) {
     const [[requestId]] = await this.things.pending(id(this.id), 0, 1);
     const result = hexlify(toUtf8Bytes(code === 0 ? text : ''));
-    const said = { requestId, attempt: 1, code, resultHash: keccak256(result), observedAtMs: Date.now() };
-    const signature = await this.gateway.signTypedData(this.domain, { Answer: TYPES.Answer }, said);
-    const proof = AbiCoder.defaultAbiCoder().encode(['address', ANSWERS], [this.owner.address, [{ ...said, result: '0x', signature }]]);
+    const response = { requestId, attempt: 1, code, resultHash: keccak256(result), observedAtMs: Date.now() };
+    const signature = await this.gateway.signTypedData(this.domain, { ThingResponse: TYPES.ThingResponse }, response);
+    const proof = AbiCoder.defaultAbiCoder().encode(['address', RESPONSES], [this.owner.address, [{ ...response, result: '0x', signature }]]);
     await (await this.things.report(requestId, code, result, proof)).wait();
   }
 }

@@ -1,4 +1,4 @@
-//! What a transaction must keep whatever the state is.
+//! Stateless transaction validation.
 use crate::spec_id;
 use alloy_consensus::Transaction as _;
 use alloy_hardforks::EthereumHardforks;
@@ -9,98 +9,98 @@ use revm::{
     primitives::{eip3860::MAX_INITCODE_SIZE, hardfork::SpecId},
 };
 
-/// Gas that a transaction needs before its first instruction.
+/// The gas that a transaction is charged before its first instruction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IntrinsicGas {
-    /// For being a transaction, its data, lists and created contract.
+    /// The base cost plus the cost of calldata, access list, authorizations and contract creation.
     pub intrinsic: u64,
-    /// Least gas that it uses, by its data (EIP-7623); zero before Prague.
+    /// The minimum gas charged for the calldata (EIP-7623). Zero before Prague.
     pub floor: u64,
 }
 
-/// Why a transaction is invalid whatever the state is. Words are geth's where geth has them.
+/// The reason why a transaction is invalid in any state. Messages match geth's where geth has the same error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionError {
-    /// The fork or the chain does not have this type, or replay protection (EIP-155).
+    /// The fork or chain does not support this transaction type, or does not support replay protection (EIP-155).
     #[error("transaction type not supported")]
     Type,
-    /// Signed for another chain.
+    /// The transaction is signed for another chain.
     #[error("invalid chain id for signer")]
     ChainId {
-        /// The transaction's.
+        /// The chain ID of the transaction.
         found: u64,
     },
-    /// EIP-2.
+    /// The signature's `s` value is in the upper half of the curve order (EIP-2).
     #[error("invalid transaction v, r, s values")]
     HighS,
-    /// The bytes are no transaction.
+    /// The bytes do not decode as a transaction.
     #[error("{0}")]
     Encoding(String),
-    /// No key made the signature.
+    /// No sender can be recovered from the signature.
     #[error("invalid sender")]
     Signature,
-    /// EIP-2681.
+    /// The nonce is `u64::MAX` (EIP-2681).
     #[error("nonce has max value")]
     NonceMax,
-    /// EIP-7825.
+    /// The gas limit exceeds the per-transaction cap (EIP-7825).
     #[error("transaction gas limit too high (cap: {cap}, tx: {gas_limit})")]
     GasLimitCap {
-        /// Allowed.
+        /// The maximum gas limit of a transaction.
         cap: u64,
-        /// The transaction's.
+        /// The gas limit of the transaction.
         gas_limit: u64,
     },
-    /// EIP-1559.
+    /// The priority fee exceeds the fee cap (EIP-1559).
     #[error("max priority fee per gas higher than max fee per gas")]
     TipAboveCap,
-    /// What its gas can cost has more than 256 bits.
+    /// The gas limit multiplied by the gas price overflows 256 bits.
     #[error("gas limit times price exceeds 256 bits")]
     CostOverflow,
-    /// EIP-3860.
+    /// The init code is too large (EIP-3860).
     #[error("max initcode size exceeded: code size {bytes} limit {MAX_INITCODE_SIZE}")]
     InitcodeSize {
-        /// The transaction's.
+        /// The size of the init code.
         bytes: usize,
     },
-    /// EIP-4844.
+    /// A blob transaction has no blobs (EIP-4844).
     #[error("blob transaction without blobs")]
     NoBlobs,
-    /// EIP-4844, EIP-7594.
+    /// A blob transaction has too many blobs (EIP-4844, EIP-7594).
     #[error("too many blobs in transaction")]
     TooManyBlobs {
-        /// The transaction's.
+        /// The number of blobs in the transaction.
         count: usize,
-        /// Allowed.
+        /// The maximum number of blobs per transaction.
         limit: usize,
     },
-    /// EIP-4844.
+    /// A blob hash has an unknown version (EIP-4844).
     #[error("blob hash version mismatch")]
     BlobHashVersion,
-    /// EIP-7702.
+    /// The authorization list is empty (EIP-7702).
     #[error("EIP-7702 transaction with empty auth list")]
     NoAuthorization,
     /// The gas limit does not cover the intrinsic gas.
     #[error("intrinsic gas too low: have {gas_limit}, want {needed}")]
     IntrinsicGas {
-        /// The transaction's.
+        /// The gas limit of the transaction.
         gas_limit: u64,
-        /// Least possible.
+        /// The intrinsic gas of the transaction.
         needed: u64,
     },
-    /// EIP-7623.
+    /// The gas limit does not cover the calldata floor (EIP-7623).
     #[error("insufficient gas for floor data gas cost: have {gas_limit}, want {needed}")]
     FloorGas {
-        /// The transaction's.
+        /// The gas limit of the transaction.
         gas_limit: u64,
-        /// Least possible.
+        /// The floor gas of the transaction.
         needed: u64,
     },
 }
 
-/// Checks all rules of a transaction that do not depend on the state, for a block with these forks.
+/// Checks all stateless rules for a transaction in a block with the given forks.
 ///
 /// # Errors
-/// The first rule that it breaks.
+/// Returns an error for the first rule that the transaction violates.
 pub fn check_transaction(
     spec: &ChainSpec,
     transaction: &Transaction,
@@ -114,7 +114,7 @@ pub fn check_transaction(
         return Err(AdmissionError::InitcodeSize { bytes });
     }
     let gas_limit = transaction.gas_limit();
-    // On a chain of ours votes decide the cap, and so the state does.
+    // On a Pervade chain, governance sets the cap, so checking it requires the state.
     if spec.pervade().is_none() && spec_id.is_enabled_in(SpecId::OSAKA) && gas_limit > TRANSACTION_GAS_MAX {
         return Err(AdmissionError::GasLimitCap { cap: TRANSACTION_GAS_MAX, gas_limit });
     }
@@ -129,10 +129,11 @@ pub fn check_transaction(
     Ok(gas)
 }
 
-/// The rules of [`check_transaction`] that hold in every fork: all nodes agree on them, whatever their heads are.
+/// Checks the rules of [`check_transaction`] that apply in every fork. All nodes agree on these, regardless of their
+/// head block.
 ///
 /// # Errors
-/// The first rule that it breaks.
+/// Returns an error for the first rule that the transaction violates.
 pub fn check_fork_independent(spec: &ChainSpec, transaction: &Transaction) -> Result<(), AdmissionError> {
     if transaction.max_priority_fee_per_gas().is_some_and(|tip| tip > transaction.max_fee_per_gas()) {
         return Err(AdmissionError::TipAboveCap);
@@ -147,11 +148,11 @@ pub fn check_fork_independent(spec: &ChainSpec, transaction: &Transaction) -> Re
     }
 }
 
-/// What a transaction must keep before the state is asked: its type, replay protection (EIP-155) and signature (EIP-2)
-/// are those of the fork. Everything else is checked at execution.
+/// Checks that the fork supports the transaction's type, replay protection (EIP-155) and signature (EIP-2). Block
+/// validation leaves all other rules to execution.
 ///
 /// # Errors
-/// The rule that it breaks.
+/// Returns an error for the first rule that the transaction violates.
 pub(crate) fn check_transaction_form(
     spec: &ChainSpec,
     transaction: &Transaction,
@@ -202,12 +203,12 @@ fn check_blobs(transaction: &Transaction, forks: &BlockForks<'_>) -> Result<(), 
     Ok(())
 }
 
-/// First byte of a blob's hash (EIP-4844).
+/// The first byte of a versioned blob hash (EIP-4844).
 const BLOB_HASH_VERSION: u8 = 1;
 
-/// Gas that a transaction needs before its first instruction.
+/// Returns the gas that a transaction is charged before its first instruction.
 fn intrinsic_gas(transaction: &Transaction, spec_id: SpecId) -> IntrinsicGas {
-    // Not by way of a `TxEnv`: making one recovers the signer of every authorization.
+    // This avoids building a `TxEnv`, which would recover the signer of every authorization.
     let (accounts, slots) = transaction.access_list().map_or((0, 0), |list| {
         (list.len() as u64, list.iter().map(|item| item.storage_keys.len() as u64).sum::<u64>())
     });

@@ -1,21 +1,21 @@
-//! Contract code with its jump table, kept from block to block.
+//! A process-wide cache of analyzed bytecode.
 //!
-//! Code is immutable and named by its hash, so the cache needs no invalidation and is shared by the whole process.
-//! Two generations bound it: when the young one holds half of the limit, it becomes the old one and the former old
-//! one is dropped. What is still in use moves back to the young one when it is asked for.
+//! Code is immutable and keyed by its hash, so the cache needs no invalidation. Two generations bound its size. When
+//! the young generation reaches half of the limit, it replaces the old generation. A hit in the old generation copies
+//! the entry into the young one.
 use alloy_primitives::{B256, map::B256Map};
 use parking_lot::RwLock;
 use revm::bytecode::Bytecode;
 use std::{mem, sync::LazyLock};
 
-/// Bytes of code that the process keeps analysed: some 2,700 contracts of the greatest size, many more usual ones.
+/// The maximum size of the cache in bytes, which holds about 2,700 contracts of the maximum size.
 pub const CODE_CACHE_BYTES_MAX: usize = 64 << 20;
-/// What an entry costs beside its code: jump table (an eighth of the code is added below), keys, reference counts.
+/// The estimated size of an entry's key and reference counts. The jump table adds an eighth of the code size.
 const ENTRY_OVERHEAD_BYTES: usize = 200;
 
 static SHARED: LazyLock<CodeCache> = LazyLock::new(|| CodeCache::new(CODE_CACHE_BYTES_MAX));
 
-/// See the module.
+/// A two-generation cache of bytecode by code hash.
 pub(crate) struct CodeCache {
     bytes_max: usize,
     generations: RwLock<Generations>,
@@ -29,7 +29,7 @@ struct Generations {
 }
 
 impl CodeCache {
-    /// The cache of this process.
+    /// Returns the process-wide cache.
     pub(crate) fn shared() -> &'static Self {
         &SHARED
     }
@@ -38,7 +38,7 @@ impl CodeCache {
         Self { bytes_max, generations: RwLock::default() }
     }
 
-    /// Code of that hash, if it is here.
+    /// Returns the cached code with this hash.
     pub(crate) fn get(&self, hash: &B256) -> Option<Bytecode> {
         let code = {
             let generations = self.generations.read();
@@ -51,7 +51,7 @@ impl CodeCache {
         Some(code)
     }
 
-    /// Keeps code for later.
+    /// Adds code to the cache.
     pub(crate) fn insert(&self, hash: B256, code: Bytecode) {
         let bytes = code.len().saturating_add(code.len() / 8).saturating_add(ENTRY_OVERHEAD_BYTES);
         let mut generations = self.generations.write();
@@ -76,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn code_in_use_stays_and_forgotten_code_goes() {
+    fn keeps_used_code_and_evicts_unused_code() {
         let cache = CodeCache::new(8 * 1400);
         let (used, bytecode) = code(1);
         cache.insert(used, bytecode.clone());
         let (unused, other) = code(2);
         cache.insert(unused, other);
         for n in 3..40 {
-            assert_eq!(cache.get(&used), Some(bytecode.clone()), "asked for in every round");
+            assert_eq!(cache.get(&used), Some(bytecode.clone()), "code that is used in every round stays cached");
             let (hash, code) = code(n);
             cache.insert(hash, code);
         }

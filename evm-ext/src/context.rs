@@ -1,59 +1,76 @@
-//! The EVM's context: block, transaction, state, and what can end an execution from outside.
+//! The EVM context: block, transaction, state and the conditions that abort execution.
 use crate::state::{BlockState, StateError};
+use pervade_precompiles::PrecompileRevert;
 use revm::{
     Context, Journal,
     context::{BlockEnv, CfgEnv, TxEnv},
 };
 use std::time::Instant;
 
-/// Jumps and calls between two looks at the clock.
-const TICKS_PER_LOOK: u32 = 1024;
+/// The number of jumps and calls between two checks of the deadline.
+const TICKS_PER_CLOCK_CHECK: u32 = 1024;
 
-/// What instructions and precompiles see.
+/// The context that instructions and precompiles run in.
 pub type PervadeContext<R> = Context<BlockEnv, TxEnv, CfgEnv, BlockState<R>, Journal<BlockState<R>>, Control>;
 
-/// What ends an execution from outside of its rules. Blocks run without a deadline.
+/// Tracks the conditions that abort execution from outside the EVM's rules: a deadline and a failed state read. Blocks
+/// are executed without a deadline.
 #[derive(Debug, Default)]
 pub struct Control {
     deadline: Option<Instant>,
     ticks: u32,
     expired: bool,
     failure: Option<StateError>,
+    /// The most recent revert of a precompile. It is only read to build error messages after the execution.
+    last_revert: Option<PrecompileRevert>,
 }
 
 impl Control {
-    /// Stops what runs at this time.
+    /// Creates a control that aborts execution at `deadline`.
     pub fn until(deadline: Instant) -> Self {
         Self { deadline: Some(deadline), ..Self::default() }
     }
 
-    /// Whether the clock is looked at.
+    /// Returns whether a deadline is set.
     pub(crate) fn has_deadline(&self) -> bool {
         self.deadline.is_some()
     }
 
-    /// Whether the deadline ended the execution.
+    /// Returns whether execution was aborted by the deadline.
     pub fn expired(&self) -> bool {
         self.expired
     }
 
-    /// The failed read of a precompile, if one ended the execution.
+    /// Takes the state error that aborted a precompile, if any.
     pub fn take_failure(&mut self) -> Option<StateError> {
         self.failure.take()
     }
 
-    /// Keeps the failure for whoever started the execution; the text is for revm.
+    /// Records the revert of a precompile, so that its diagnostic is available after the execution.
+    pub(crate) fn record_revert(&mut self, revert: PrecompileRevert) {
+        self.last_revert = Some(revert);
+    }
+
+    /// Returns the off-chain diagnostic of the most recent precompile revert, if its revert data equals `output`.
+    ///
+    /// The data is equal if the precompile was called directly, or if contracts passed its error up unchanged.
+    pub fn diagnostic(&self, output: &[u8]) -> Option<String> {
+        self.last_revert.as_ref().filter(|revert| revert.data[..] == *output)?.diagnostic.clone()
+    }
+
+    /// Stores the error for the caller that started the execution, and returns its message for revm.
     pub(crate) fn fail(&mut self, error: StateError) -> String {
         let text = error.to_string();
         self.failure = Some(error);
         text
     }
 
-    /// Every loop passes here: through a JUMPDEST or a call. What lies between is bounded by the size of code.
+    /// Checks the deadline periodically. It is called at every `JUMPDEST` and call, so every loop reaches it. The code
+    /// size bounds the work between two ticks.
     pub(crate) fn tick(&mut self) -> Result<(), String> {
         let Some(deadline) = self.deadline else { return Ok(()) };
         self.ticks = self.ticks.wrapping_add(1);
-        if self.ticks.is_multiple_of(TICKS_PER_LOOK) && Instant::now() >= deadline {
+        if self.ticks.is_multiple_of(TICKS_PER_CLOCK_CHECK) && Instant::now() >= deadline {
             self.expired = true;
         }
         if self.expired { Err("deadline".into()) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! What a block's header says to the EVM.
+//! Derives the EVM environment from a block header.
 use crate::{net_gas_metering, spec_id};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, U256};
@@ -11,21 +11,21 @@ use revm::{
 };
 use std::collections::BTreeMap;
 
-/// Whether a header is one of proof of stake (or of this project's own consensus): Paris rules or later hold.
+/// Returns whether post-merge rules (Paris or later) apply to a header. They always do on a Pervade chain.
 pub fn is_merged(spec: &ChainSpec, header: &Header) -> bool {
     spec.pervade().is_some()
         || spec.terminal_total_difficulty().is_some_and(|ttd| ttd.is_zero() || header.difficulty.is_zero())
 }
 
-/// Rules and block of the EVM.
+/// The configuration and block environment of the EVM.
 pub(crate) struct Environment {
     pub(crate) cfg: CfgEnv,
     pub(crate) block: BlockEnv,
-    /// SSTORE is priced by EIP-1283.
+    /// Whether `SSTORE` is priced according to EIP-1283.
     pub(crate) net_gas_metering: bool,
 }
 
-/// Rules and block of the EVM for a header.
+/// Returns the EVM environment for a header.
 pub(crate) fn environment(chain_id: u64, forks: &BlockForks<'_>, header: &Header) -> Environment {
     let spec_id = spec_id(forks);
     let mut cfg = CfgEnv::new_with_spec(spec_id).with_chain_id(chain_id);
@@ -56,8 +56,8 @@ pub(crate) fn environment(chain_id: u64, forks: &BlockForks<'_>, header: &Header
     Environment { cfg, block, net_gas_metering }
 }
 
-/// Takes back what a transaction offers for gas where gas is free: its sender needs no money, whatever its wallet put
-/// in. A tip above the fee cap stays, and stays wrong.
+/// Sets a transaction's fees to zero on a chain with free gas, so that the sender needs no funds even if the wallet set
+/// a price. A priority fee above the fee cap is left unchanged and still fails validation.
 pub(crate) fn waive_fees(transaction: &mut TxEnv) {
     let tip = transaction.gas_priority_fee.unwrap_or_default();
     if tip <= transaction.gas_price {
@@ -66,7 +66,7 @@ pub(crate) fn waive_fees(transaction: &mut TxEnv) {
     }
 }
 
-/// Ethereum's precompiles of a block, by the names that EIP-7910 gives them.
+/// Returns the addresses of the Ethereum precompiles that are active in a block, keyed by their EIP-7910 names.
 pub fn precompile_names(forks: &BlockForks<'_>) -> BTreeMap<String, Address> {
     let precompiles = Precompiles::new(PrecompileSpecId::from_spec_id(spec_id(forks)));
     let known = precompiles.addresses().filter_map(|address| precompiles.get(address));

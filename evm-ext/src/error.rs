@@ -1,28 +1,28 @@
-//! Errors of this crate.
+//! Errors of block execution and calls.
 use crate::state::StateError;
 use alloy_primitives::Bytes;
 use pervade_storage::StorageError;
 
-/// Why a block is invalid. The words follow the field of the header that is wrong.
+/// The reason why a block could not be executed. Messages start with the invalid field or transaction.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
-    /// A header field or the body breaks a rule.
+    /// A header field or the body violates a rule.
     #[error("{field}: {reason}")]
     Invalid {
-        /// The header's field, or the part of the body.
+        /// The name of the header field or body part.
         field: &'static str,
-        /// What is wrong with it.
+        /// A description of the violation.
         reason: String,
     },
-    /// A transaction of the block cannot be executed.
+    /// A transaction in the block cannot be executed.
     #[error("transaction {index}: {reason}")]
     Transaction {
-        /// Position in the block.
+        /// The index of the transaction in the block.
         index: usize,
-        /// The rule that it breaks.
+        /// The rule that the transaction violates.
         reason: String,
     },
-    /// The state could not be read: not the block's fault.
+    /// The state could not be read. The block itself may be valid.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
@@ -33,34 +33,37 @@ impl From<StateError> for BlockError {
     }
 }
 
-/// Why a call has no result. Words are geth's, since clients look for them.
+/// The reason why a call produced no result. Messages match geth's, because clients match on them.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutionError {
-    /// The transaction itself is invalid at this state.
+    /// The transaction is invalid in this state.
     #[error("{0}")]
     InvalidTransaction(String),
-    /// It reverts whatever its gas limit is (only where success is asked for: gas estimation).
+    /// The call reverts at every gas limit. Only gas estimation returns this error.
     #[error("execution reverted")]
     Reverted {
-        /// Output of REVERT.
+        /// The revert data.
         output: Bytes,
+        /// Details from the precompile that caused the revert. They are not part of the output or of consensus.
+        diagnostic: Option<String>,
     },
-    /// It halts whatever its gas limit is (gas estimation).
+    /// The call halts at every gas limit. Only gas estimation returns this error.
     #[error("{message}")]
     Halted {
-        /// In geth's words.
+        /// The message that geth uses for this halt.
         message: String,
     },
-    /// It runs out of gas even with the most that the sender's balance or the node's cap allows (gas estimation).
+    /// The call runs out of gas at the highest limit that the sender's balance and the node's cap allow. Only gas
+    /// estimation returns this error.
     #[error("gas required exceeds allowance ({allowance})")]
     GasAllowance {
-        /// That most.
+        /// The highest gas limit that was tried.
         allowance: u64,
     },
-    /// Stopped at the time limit.
+    /// The call was aborted at the time limit.
     #[error("execution aborted (timeout = {limit_ms}ms)")]
     Timeout {
-        /// The limit, milliseconds.
+        /// The time limit, in milliseconds.
         limit_ms: u64,
     },
     /// The state could not be read.

@@ -1,4 +1,4 @@
-//! The EVM as this crate runs it: revm's mainnet rules, our precompiles, an optional inspector and a deadline.
+//! Builds the EVM: revm with mainnet rules, Pervade's precompiles, an optional inspector and an optional deadline.
 use crate::{
     context::{Control, PervadeContext},
     environment::Environment,
@@ -20,14 +20,14 @@ use revm::{
     },
 };
 
-/// The machine.
+/// The revm EVM with Pervade's context and precompiles.
 pub type PervadeEvm<R, I = ()> =
     Evm<PervadeContext<R>, I, EthInstructions<EthInterpreter, PervadeContext<R>>, Precompiles, EthFrame>;
 
-/// Price of JUMPDEST (Yellow Paper, G_jumpdest).
+/// The gas cost of `JUMPDEST` (Yellow Paper, G_jumpdest).
 const JUMPDEST_GAS: u16 = 1;
 
-/// A machine for one block, or for one call.
+/// Builds an EVM for one block or one call.
 pub(crate) fn build<R: StateReader, I>(
     state: BlockState<R>,
     environment: Environment,
@@ -41,7 +41,7 @@ pub(crate) fn build<R: StateReader, I>(
     if control.has_deadline() {
         instruction.insert_instruction(opcode::JUMPDEST, Instruction::new(checked_jumpdest::<R>), JUMPDEST_GAS);
     }
-    // Without its price, which depends on the fork and is in another table.
+    // Replace only the implementation. The gas cost depends on the fork and is in a separate table.
     instruction.instruction_table_mut()[usize::from(opcode::EXTCODEHASH)] = Instruction::new(extcodehash::<R>);
     if net_gas_metering {
         instruction.insert_instruction(opcode::SSTORE, Instruction::new(net_gas_metering::sstore::<R>), 0);
@@ -69,8 +69,8 @@ fn checked_jumpdest<R: StateReader>(
     })
 }
 
-/// EXTCODEHASH that knows how [`BlockState`] marks accounts where no contract may be created (EIP-7610): a code hash
-/// of zero, which means the hash of nothing.
+/// Implements `EXTCODEHASH`. [`BlockState`] uses a zero code hash to mark accounts at which no contract may be created
+/// (EIP-7610), so this function returns the hash of empty code for them.
 fn extcodehash<R: StateReader>(
     context: InstructionContext<'_, PervadeContext<R>, EthInterpreter>,
 ) -> InstructionExecResult {

@@ -12,13 +12,15 @@ use pervade_chainspec::ChainSpec;
 use pervade_storage::{ExecutedBlock, RecoveredBlock, StateUpdate, StateView};
 use std::{fmt::Display, sync::Arc};
 
-/// Executes and checks everything the header commits to: gas, blob gas, receipts root, bloom, requests hash, state
-/// root. `view` is the state after the parent; `merged`: see [`crate::is_merged`]; `total_difficulty` is the sum up to
-/// and with this block. The header itself is checked by [`crate::validate_block`].
+/// Executes a block and verifies the header's gas used, blob gas used, receipts root, logs bloom, requests hash and
+/// state root. [`crate::validate_block`] checks the rest of the header.
+///
+/// `view` is the state after the parent block, `merged` is the result of [`crate::is_merged`], and `total_difficulty`
+/// includes this block.
 ///
 /// # Errors
-/// [`BlockError::Invalid`] names the header field that is wrong, [`BlockError::Transaction`] the transaction that
-/// cannot be executed.
+/// Returns [`BlockError::Invalid`] if a header field is wrong, and [`BlockError::Transaction`] if a transaction cannot
+/// be executed.
 pub fn execute_block(
     spec: &ChainSpec,
     view: &StateView,
@@ -32,21 +34,21 @@ pub fn execute_block(
     let next_validators = check_governed(spec, &mut state, header)?;
     let mut executor = BlockExecutor::new(spec, header, merged, state)?;
     executor.start(header)?;
-    let users = system::user_transactions(spec, &block);
-    let (user_transactions, tail) = body.transactions.split_at(users.min(body.transactions.len()));
+    let user_count = system::user_transactions(spec, &block);
+    let (user_transactions, system_transactions) = body.transactions.split_at(user_count.min(body.transactions.len()));
     for (index, (transaction, sender)) in user_transactions.iter().zip(&block.senders).enumerate() {
         executor.transact(transaction, *sender).map_err(|error| transaction_error(index, error))?;
         if executor.receipts_hold_state_roots() {
             executor.set_state_root(view.update(&executor.changes())?.state_root);
         }
     }
-    system::check_tail(tail, &executor.system_transactions()?)?;
-    for (index, transaction) in tail.iter().enumerate() {
-        let index = users.saturating_add(index);
+    system::check_system_transactions(system_transactions, &executor.system_transactions()?)?;
+    for (index, transaction) in system_transactions.iter().enumerate() {
+        let index = user_count.saturating_add(index);
         executor.transact_system(transaction).map_err(|error| transaction_error(index, error))?;
     }
     let (outcome, changes) = executor.finish(header, &body.ommers, body.withdrawals.as_ref())?;
-    let (state, (receipts_root, bloom)) = roots::beside_state(
+    let (state, (receipts_root, bloom)) = roots::join_state_and_roots(
         outcome.receipts.len(),
         || view.update(&changes),
         || roots::receipts_root(&outcome.receipts),
@@ -58,7 +60,7 @@ pub fn execute_block(
     }
     check("receiptsRoot", header.receipts_root, receipts_root)?;
     if header.logs_bloom != bloom {
-        return Err(BlockError::Invalid { field: "logsBloom", reason: "is not the bloom of the block's logs".into() });
+        return Err(BlockError::Invalid { field: "logsBloom", reason: "does not match the logs of the block".into() });
     }
     if let Some(requests_hash) = outcome.requests_hash() {
         check("requestsHash", header.requests_hash.unwrap_or_default(), requests_hash)?;
@@ -68,7 +70,7 @@ pub fn execute_block(
     Ok(ExecutedBlock { block, receipts, state, total_difficulty, next_validators })
 }
 
-/// A failed transaction as the block's error.
+/// Converts the error of a transaction into an error of its block.
 pub(crate) fn transaction_error(index: usize, error: TransactionError) -> BlockError {
     match error {
         TransactionError::State(error) => error.into(),
@@ -80,5 +82,5 @@ fn check<T: PartialEq + Display>(field: &'static str, stated: T, computed: T) ->
     if stated == computed {
         return Ok(());
     }
-    Err(BlockError::Invalid { field, reason: format!("the header says {stated}, execution gives {computed}") })
+    Err(BlockError::Invalid { field, reason: format!("the header has {stated}, but execution produced {computed}") })
 }

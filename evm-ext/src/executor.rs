@@ -1,17 +1,18 @@
-//! [`BlockExecutor`]: runs a block's parts in their order on one [`BlockState`].
+//! [`BlockExecutor`]: executes the phases of a block in order on one [`BlockState`].
 //!
 //! ```text
-//! start:  DAO fork, beacon root (EIP-4788), parent hash (EIP-2935)
-//! each transaction: validity, execution, receipt
-//! finish: requests (EIP-6110, 7002, 7251), rewards of block and ommers, withdrawals
+//! start:              DAO fork, beacon root (EIP-4788), parent hash (EIP-2935)
+//! user transactions:  validation, execution, receipt
+//! end-of-block phase: system transactions (Pervade chains only)
+//! finish:             requests (EIP-6110, 7002, 7251), block and ommer rewards, withdrawals
 //! ```
 use crate::{
     BlockError,
     context::Control,
     environment::{environment, waive_fees},
     evm::{PervadeEvm, build},
-    precompiles::{PrecompileSet, Precompiles, protocol_step},
-    questions::governance::{chain_settings_in, missing_permission, permissions_in},
+    precompiles::{PrecompileSet, Precompiles, StepBlock, protocol_step},
+    queries::governance::{chain_settings_in, missing_permission, permissions_in},
     requests, rewards,
     state::{BlockState, StateError},
     system::SystemWork,
@@ -41,68 +42,68 @@ use revm::{
     state::EvmState,
 };
 
-/// What execution produces beside the state.
+/// The results of executing a block, apart from the state changes.
 #[derive(Debug, Clone)]
 pub struct BlockOutcome {
-    /// One for each transaction.
+    /// The receipts, one per transaction.
     pub receipts: Vec<Receipt>,
-    /// Gas used by all transactions.
+    /// The total gas used.
     pub gas_used: u64,
-    /// Blob gas used.
+    /// The total blob gas used.
     pub blob_gas_used: u64,
-    /// EIP-7685 requests to the consensus layer; `None` before Prague.
+    /// The EIP-7685 requests to the consensus layer, or `None` before Prague.
     pub requests: Option<Requests>,
 }
 
-/// Why a transaction was not executed. The state is as before.
+/// The reason why a transaction was not executed. The state is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionError {
-    /// It breaks a rule: a block with it is invalid.
+    /// The transaction violates a rule, so a block that contains it is invalid.
     #[error("{0}")]
     Invalid(#[from] InvalidTransaction),
-    /// Its gas limit is above what the block has left: it may fit into the next one.
+    /// The gas limit exceeds the gas left in the block. The transaction may fit into the next block.
     #[error("gas limit {gas_limit} exceeds the {available} that the block has left")]
     BlockGas {
-        /// The transaction's.
+        /// The gas limit of the transaction.
         gas_limit: u64,
-        /// The block's.
+        /// The gas left in the block.
         available: u64,
     },
-    /// Its blobs exceed what the block has left.
+    /// The blobs exceed the blob gas left in the block.
     #[error("blob gas {blob_gas} exceeds the {available} that the block has left")]
     BlobGas {
-        /// The transaction's.
+        /// The blob gas of the transaction.
         blob_gas: u64,
-        /// The block's.
+        /// The blob gas left in the block.
         available: u64,
     },
-    /// Only the protocol itself sends from this account.
+    /// A user transaction is sent from the system account or delegates it.
     #[error("sender is the system account, which only the protocol itself uses")]
     SystemAccount,
-    /// The chain has permissions, and the sender lacks one.
-    #[error("{sender} may not {missing}; validators give permissions by vote")]
+    /// The chain is permissioned, and the sender lacks a required permission.
+    #[error("{sender} may not {missing}; validators grant permissions by vote")]
     NotPermitted {
-        /// Who sent it.
+        /// The sender of the transaction.
         sender: Address,
-        /// What it would need to be allowed.
+        /// The action that the sender has no permission for.
         missing: &'static str,
     },
-    /// The machine gave up for a reason that is not the transaction's.
+    /// The EVM failed for a reason unrelated to the transaction.
     #[error("execution failed: {0}")]
-    Machine(String),
+    Evm(String),
     /// The state could not be read.
     #[error(transparent)]
     State(#[from] StateError),
 }
 
 impl BlockOutcome {
-    /// EIP-7685 hash of the requests; `None` before Prague.
+    /// Returns the EIP-7685 hash of the requests, or `None` before Prague.
     pub fn requests_hash(&self) -> Option<B256> {
         self.requests.as_ref().map(Requests::requests_hash)
     }
 }
 
-/// See the module.
+/// Executes one block, transaction by transaction.
 pub struct BlockExecutor<'a, R: StateReader, I = ()> {
     evm: PervadeEvm<R, I>,
     spec: &'a ChainSpec,
@@ -114,24 +115,25 @@ pub struct BlockExecutor<'a, R: StateReader, I = ()> {
     receipts: Vec<Receipt>,
     is_pervade: bool,
     system_gas: u64,
-    /// Users may have everything though work is due.
+    /// Whether user transactions may use all of the block's gas even if scheduled calls are waiting.
     is_open: bool,
-    /// Gas that users leave free because work is due.
+    /// The gas that is reserved for scheduled calls.
     reserved_gas: u64,
 }
 
 impl<'a, R: StateReader> BlockExecutor<'a, R> {
-    /// Prepares a block with this header on the parent's state. `merged`: see [`crate::is_merged`].
+    /// Creates an executor for the block with this header on the parent's state. For `merged`, see
+    /// [`crate::is_merged`].
     ///
     /// # Errors
-    /// The state cannot be read.
+    /// Returns an error if the state cannot be read.
     pub fn new(spec: &'a ChainSpec, header: &Header, merged: bool, state: BlockState<R>) -> Result<Self, StateError> {
         Self::with_inspector(spec, header, merged, state, (), Control::default())
     }
 }
 
 impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
-    /// As [`BlockExecutor::new`], with an inspector of what is run under it, and with what may end it.
+    /// Like [`BlockExecutor::new`], but with an inspector and a control that can abort execution.
     pub(crate) fn with_inspector(
         spec: &'a ChainSpec,
         header: &Header,
@@ -145,7 +147,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         let spec_id = environment.cfg.spec;
         let precompiles = Precompiles::new(spec_id, PrecompileSet::active(spec, &forks, &mut state)?);
         let settings = chain_settings_in(spec, &mut state, header.number)?;
-        // On other chains EIP-7825 has it.
+        // On other chains, `None` selects the cap of EIP-7825.
         environment.cfg.tx_gas_limit_cap = settings.as_ref().map(|settings| settings.transaction_gas_limit);
         let system_gas = settings.as_ref().map_or(0, |settings| settings.system_gas().min(header.gas_limit));
         let is_open = settings.is_some_and(|settings| settings.is_open_block(header.number));
@@ -166,13 +168,13 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         })
     }
 
-    /// Applies what comes before the first transaction.
+    /// Applies the state changes that precede the first transaction.
     pub fn start(&mut self, header: &Header) -> Result<(), BlockError> {
         let dao = self.forks.ethereum_fork_activation(EthereumHardfork::Dao);
         if dao.transitions_at_block(header.number) {
             rewards::apply_dao_fork(self.state_mut())?;
         }
-        // Calls to contracts that do not exist, or fail, change nothing (EIP-4788, EIP-2935). Block 0 has no parent.
+        // These calls have no effect if the contract is missing or fails (EIP-4788, EIP-2935). Block 0 has no parent.
         if self.spec_id.is_enabled_in(SpecId::CANCUN) && header.number > 0 {
             let root = header.parent_beacon_block_root.unwrap_or_default();
             self.system_call(BEACON_ROOTS_ADDRESS, root.0.into())?;
@@ -189,10 +191,10 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         Ok(())
     }
 
-    /// Executes a transaction and keeps its receipt.
+    /// Executes a user transaction and stores its receipt.
     ///
     /// # Errors
-    /// See [`TransactionError`]: nothing happened.
+    /// Returns a [`TransactionError`] and leaves the state unchanged if the transaction cannot be included.
     pub fn transact(&mut self, transaction: &Transaction, sender: Address) -> Result<(), TransactionError> {
         if self.is_pervade && (sender == SYSTEM_ACCOUNT || delegates_system_account(transaction)) {
             return Err(TransactionError::SystemAccount);
@@ -213,8 +215,8 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
     }
 
-    /// The system transactions that follow the user transactions so far. To be asked for once: their work is taken off
-    /// its queue.
+    /// Returns the system transactions that follow the user transactions executed so far. Call it only once per block,
+    /// because it removes the scheduled calls from their queue.
     pub fn system_transactions(&mut self) -> Result<Vec<Transaction>, StateError> {
         self.reserved_gas = 0;
         let mut planned = Vec::new();
@@ -231,21 +233,21 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
             planned.extend(due.into_iter().map(|(item, gas)| (SystemWork::Things(item), gas)));
         }
         let mut nonce = self.state_mut().account(SYSTEM_ACCOUNT)?.map_or(0, |account| account.nonce);
-        let mut tail = Vec::with_capacity(planned.len());
+        let mut transactions = Vec::with_capacity(planned.len());
         for (work, gas_limit) in planned {
-            tail.extend(work.sign(self.spec.chain_id(), nonce, gas_limit));
+            transactions.extend(work.sign(self.spec.chain_id(), nonce, gas_limit));
             nonce = nonce.saturating_add(1);
         }
-        Ok(tail)
+        Ok(transactions)
     }
 
-    /// Executes one of [`Self::system_transactions`].
+    /// Executes one of the transactions returned by [`Self::system_transactions`].
     pub fn transact_system(&mut self, transaction: &Transaction) -> Result<(), TransactionError> {
         let work = SystemWork::decode(transaction.to(), transaction.input());
         let (Some(work), Some(chain)) = (work, self.spec.pervade_shared()) else {
             return Err(TransactionError::SystemAccount);
         };
-        self.check_room(transaction)?;
+        self.check_fits_in_block(transaction)?;
         self.evm.ctx.tx = TxEnv::from_recovered_tx(transaction, SYSTEM_ACCOUNT);
         let result = SystemHandler::new(chain, work).run(&mut self.evm);
         let state = self.evm.finalize();
@@ -262,20 +264,20 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         self.evm.precompiles.is_active(precompile)
     }
 
-    /// Lets a precompile take a step of the protocol's own.
+    /// Runs an unmetered protocol step on behalf of a precompile.
     fn as_protocol<T>(
         &mut self,
         precompile: Address,
         body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
     ) -> Result<T, StateError> {
-        let block = (self.forks.number, self.forks.timestamp);
         let base_fee = self.evm.ctx.block.basefee;
+        let block = StepBlock { number: self.forks.number, timestamp: self.forks.timestamp, base_fee };
         let spec = self.spec;
-        protocol_step(spec, self.state_mut(), precompile, block, base_fee, body)
+        protocol_step(spec, self.state_mut(), precompile, block, body)
     }
 
     fn run(&mut self, transaction: &Transaction, sender: Address) -> Result<(), TransactionError> {
-        self.check_room(transaction)?;
+        self.check_fits_in_block(transaction)?;
         let mut environment = TxEnv::from_recovered_tx(transaction, sender);
         if self.spec.has_free_gas() {
             waive_fees(&mut environment);
@@ -289,7 +291,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         Ok(())
     }
 
-    fn check_room(&self, transaction: &Transaction) -> Result<(), TransactionError> {
+    fn check_fits_in_block(&self, transaction: &Transaction) -> Result<(), TransactionError> {
         let available = self.gas_left();
         let gas_limit = transaction.gas_limit();
         if gas_limit > available {
@@ -303,13 +305,13 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         Ok(())
     }
 
-    /// Keeps what a transaction that was run did.
+    /// Commits the state changes of an execution result and stores its receipt.
     pub(crate) fn include_result(&mut self, transaction: &Transaction, result: ExecutionResult, state: EvmState) {
         let (succeeded, gas_used) = (result.is_success(), result.tx_gas_used());
         self.include(transaction, succeeded, gas_used, result.into_logs(), state);
     }
 
-    /// Keeps what an executed transaction did.
+    /// Commits the state changes of an executed transaction and stores its receipt.
     pub(crate) fn include(
         &mut self,
         transaction: &Transaction,
@@ -330,44 +332,44 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         });
     }
 
-    /// Whether receipts hold the state root after their transaction instead of a status (before EIP-658).
+    /// Returns whether receipts contain the post-transaction state root instead of a status (before EIP-658).
     pub fn receipts_hold_state_roots(&self) -> bool {
         !self.spec_id.is_enabled_in(SpecId::BYZANTIUM)
     }
 
-    /// Puts the state root into the latest receipt.
+    /// Sets the state root of the latest receipt.
     pub fn set_state_root(&mut self, root: B256) {
         if let Some(receipt) = self.receipts.last_mut() {
             receipt.status = Eip658Value::PostState(root);
         }
     }
 
-    /// The machine, for transactions that are run otherwise.
+    /// Returns the EVM, for callers that run transactions with their own handler.
     pub(crate) fn evm_mut(&mut self) -> &mut PervadeEvm<R, I> {
         &mut self.evm
     }
 
-    /// Gas used so far.
+    /// Returns the gas used so far.
     pub(crate) fn gas_used(&self) -> u64 {
         self.gas_used
     }
 
-    /// Receipts so far.
+    /// Returns the receipts so far.
     pub fn receipts(&self) -> &[Receipt] {
         &self.receipts
     }
 
-    /// Gas that further transactions may use. While work is due, users leave the system's share free.
+    /// Returns the gas available to further transactions, excluding the gas reserved for scheduled calls.
     pub fn gas_left(&self) -> u64 {
         self.evm.ctx.block.gas_limit.saturating_sub(self.gas_used).saturating_sub(self.reserved_gas)
     }
 
-    /// What differs from the parent state so far.
+    /// Returns the changes to the parent state so far.
     pub fn changes(&self) -> StateChanges {
         self.evm.ctx.journaled_state.database.changes()
     }
 
-    /// Applies what comes after the last transaction.
+    /// Applies the state changes that follow the last transaction.
     pub fn finish(
         self,
         header: &Header,
@@ -378,7 +380,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         Ok((outcome, state.changes()))
     }
 
-    /// As [`Self::finish`], with the state itself.
+    /// Like [`Self::finish`], but returns the state instead of its changes.
     pub(crate) fn finish_state(
         mut self,
         header: &Header,
@@ -410,12 +412,12 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         Ok(requests)
     }
 
-    /// A request contract must exist and must succeed, or the block is invalid (EIP-7002, EIP-7251).
+    /// Calls a request contract. The block is invalid if the contract is missing or fails (EIP-7002, EIP-7251).
     fn request_call(&mut self, contract: Address) -> Result<Bytes, BlockError> {
         let invalid = |reason: String| BlockError::Invalid { field: "requestsHash", reason };
         let exists = self.state_mut().account(contract)?.is_some_and(|account| !account.is_empty_code_hash());
         if !exists {
-            return Err(invalid(format!("there is no system contract at {contract}; the genesis needs it")));
+            return Err(invalid(format!("no system contract at {contract}; add it to the genesis file")));
         }
         match self.system_call(contract, Bytes::new())? {
             ExecutionResult::Success { output, .. } => Ok(output.into_data()),
@@ -437,7 +439,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         }
     }
 
-    /// Why the machine refused a transaction.
+    /// Converts an EVM error into a [`TransactionError`].
     pub(crate) fn transaction_error(&mut self, error: EVMError<StateError>) -> TransactionError {
         if let Some(failure) = self.evm.ctx.chain.take_failure() {
             return TransactionError::State(failure);
@@ -445,7 +447,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         match error {
             EVMError::Transaction(invalid) => TransactionError::Invalid(invalid),
             EVMError::Database(error) => TransactionError::State(error),
-            other => TransactionError::Machine(other.to_string()),
+            other => TransactionError::Evm(other.to_string()),
         }
     }
 
@@ -454,9 +456,11 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
     }
 }
 
-/// Whether a transaction gives code to the system account (EIP-7702), whose key everybody has. That code could raise the account's
-/// nonce between system transactions that are planned already.
+/// Returns whether a transaction delegates the system account (EIP-7702), whose key is public. The delegated code could
+/// increase the account's nonce between system transactions that are already signed.
 fn delegates_system_account(transaction: &Transaction) -> bool {
     let authorizations = transaction.authorization_list().unwrap_or_default();
-    authorizations.iter().any(|one| one.recover_authority().is_ok_and(|authority| authority == SYSTEM_ACCOUNT))
+    authorizations
+        .iter()
+        .any(|authorization| authorization.recover_authority().is_ok_and(|authority| authority == SYSTEM_ACCOUNT))
 }

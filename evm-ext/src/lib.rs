@@ -1,19 +1,21 @@
-//! Execution of blocks and calls: revm with this project's precompiles, a pure function of state and block.
+//! Block and call execution on revm, with Pervade's precompiles.
 //!
 //! ```text
 //!                    recover_block      validate_block        execute_block
 //! encoded block --> senders, hash --> header, body rules --> receipts, state update --> ExecutedBlock
 //!                                                                  ^
 //! pool transactions --------------> propose_block -----------------'  (BlockExecutor on a BlockState)
-//! RPC questions ------------------> call, estimate_gas, create_access_list, simulate, trace_transactions
+//! RPC requests -------------------> call, estimate_gas, create_access_list, simulate, trace_transactions
 //! ```
 //!
-//! - The result depends on the parent state, the block and the chain specification, on nothing else: no clock, no map
-//!   order, no network. Only what is *not* part of a block has a clock: when a proposer stops taking transactions, and
-//!   when a call is given up.
-//! - All forks from Frontier to Osaka run through the same code; a block's forks come from the chain specification.
-//! - Nothing is written. A block's effect is a [`pervade_storage::StateUpdate`] that storage commits.
-//! - Seals (proof of work, commit certificates) are not looked at here.
+//! # Invariants
+//! - Execution is deterministic. The result depends only on the parent state, the block and the chain specification.
+//!   The clock is read only outside of consensus: to limit the time for building a proposal, and to time out calls.
+//! - The same code executes all forks from Frontier to Osaka. The chain specification selects the forks of a block.
+//!
+//! # Non-goals
+//! - This crate does not write to disk. It returns a [`pervade_storage::StateUpdate`] for the caller to commit.
+//! - It does not verify seals (proof of work or commit certificates).
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::float_arithmetic,
@@ -22,7 +24,7 @@
     clippy::expect_used,
     clippy::panic
 )]
-// Tests compare with libraries that compute in floats.
+// Tests may panic and use unchecked arithmetic.
 #![cfg_attr(
     test,
     allow(
@@ -45,12 +47,10 @@ mod evm;
 mod execute;
 mod executor;
 mod header;
-#[cfg(test)]
-mod memory_state;
 mod net_gas_metering;
 pub mod precompiles;
 mod propose;
-mod questions;
+mod queries;
 mod recover;
 mod requests;
 mod rewards;
@@ -60,6 +60,7 @@ mod spec_id;
 mod state;
 mod system;
 mod system_handler;
+pub mod test_utils;
 mod trace;
 mod wide_price;
 
@@ -77,15 +78,15 @@ pub use execute::execute_block;
 pub use executor::{BlockExecutor, BlockOutcome, TransactionError};
 pub use header::{is_merged_after, validate_block};
 pub use propose::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
-// What some answers consist of.
+// Types that the queries return.
 pub use pervade_precompiles::{
     database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage},
     semantics::StoredMapping,
 };
-pub use questions::{binding, database_entries, database_page, governance, mapping, things};
+pub use queries::{SeriesQuery, binding, database_entries, database_page, governance, mapping, things};
 pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
-    BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, PlacedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,
+    BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, IndexedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,
     SimulatedCall, SimulationEnvironment, SimulationError, TRANSFER_LOG_ADDRESS, TransactionDefaults, TransactionRule,
     build_block, simulate, unsigned_transaction,
 };

@@ -1,4 +1,5 @@
-//! SSTORE as Constantinople priced it (EIP-1283), before Petersburg took it back. revm knows no Constantinople.
+//! Net gas metering for `SSTORE` (EIP-1283), which Constantinople introduced and Petersburg removed. revm does not
+//! implement it.
 use crate::context::PervadeContext;
 use pervade_storage::StateReader;
 use revm::{
@@ -13,25 +14,25 @@ use revm::{
     },
 };
 
-/// A write that changes nothing, or not for the first time in the transaction.
+/// The cost of a no-op write, or of a write to a slot that the transaction has already changed.
 const DIRTY_GAS: u64 = 200;
-/// First write of a slot that was zero.
+/// The cost of the first write to a slot that was zero.
 const FRESH_GAS: u64 = 20_000;
-/// First write of a slot that was not zero.
+/// The cost of the first write to a slot that was not zero.
 const RESET_GAS: u64 = 5_000;
-/// Given back for clearing a slot, and taken again if it is set once more.
+/// The refund for clearing a slot. It is reversed if the slot is set again.
 const CLEAR_REFUND: i64 = 15_000;
-/// Given back when a slot that was zero is zero again.
+/// The refund for restoring a slot to its original value of zero.
 const RESTORE_FRESH_REFUND: i64 = 19_800;
-/// Given back when a slot has its first value again.
+/// The refund for restoring a slot to its original non-zero value.
 const RESTORE_RESET_REFUND: i64 = 4_800;
 
-/// Sets the price that every SSTORE pays at least.
+/// Sets the minimum cost of `SSTORE`.
 pub(crate) fn set_base_price(cfg: &mut CfgEnv) {
     cfg.gas_params.override_gas([(GasId::sstore_static(), DIRTY_GAS)]);
 }
 
-/// The instruction.
+/// Executes `SSTORE` with EIP-1283 pricing.
 pub(crate) fn sstore<R: StateReader>(
     context: InstructionContext<'_, PervadeContext<R>, EthInterpreter>,
 ) -> InstructionExecResult {
@@ -46,7 +47,7 @@ pub(crate) fn sstore<R: StateReader>(
     })
 }
 
-/// Gas and refund of a write, as the EIP lists its cases.
+/// Returns the cost and refund of a write, following the cases in the EIP.
 fn price(slot: &SStoreResult) -> (u64, i64) {
     let SStoreResult { original_value: original, present_value: current, new_value: new } = *slot;
     if current == new {
@@ -79,9 +80,9 @@ mod tests {
         context::Control,
         environment::Environment,
         evm::build,
-        memory_state::MemoryState,
         precompiles::{PrecompileSet, Precompiles},
         state::BlockState,
+        test_utils::MemoryState,
     };
     use alloy_primitives::{Address, TxKind, U256};
     use revm::{
@@ -93,7 +94,7 @@ mod tests {
     const SENDER: Address = Address::repeat_byte(0xaa);
     const CONTRACT: Address = Address::repeat_byte(0xcc);
 
-    /// Gas and refund of writing these values to slot 0, which holds `original`.
+    /// Returns the cost and refund of writing these values to slot 0, whose original value is `original`.
     fn run(original: u64, writes: &[u8]) -> (u64, u64) {
         let mut code = Vec::new();
         for value in writes {
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn prices_are_those_of_the_eips_table() {
+    fn prices_match_eip_1283_test_cases() {
         let cases: [(u64, &[u8], u64, u64); 15] = [
             (0, &[0, 0], 400, 0),
             (0, &[0, 1], 20_200, 0),
@@ -132,7 +133,7 @@ mod tests {
             (1, &[0, 1, 0], 10_200, 19_800),
         ];
         for (original, writes, gas, refund) in cases {
-            // Half of what was spent can be given back at most (before EIP-3529).
+            // Before EIP-3529, the refund is capped at half of the gas spent.
             let cap = (gas + 21_000 + 6 * writes.len() as u64) / 2;
             assert_eq!(run(original, writes), (gas, refund.min(cap)), "{original} -> {writes:?}");
         }

@@ -20,58 +20,58 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Candidates that do not fit any more before the proposer stops looking for smaller ones.
-const MISFITS_MAX: usize = 64;
-/// Gas that no transaction can do without (Yellow Paper, G_transaction): with less left, the block is full.
+/// The number of candidates that may fail to fit before the proposer stops looking for smaller ones.
+const OVERSIZED_CANDIDATES_MAX: usize = 64;
+/// The minimum gas of a transaction (Yellow Paper, G_transaction). A block with less gas left is full.
 const TRANSACTION_GAS_MIN: u64 = 21_000;
-/// What a block has in RLP besides users' transactions and the header as it is before them, bytes, at most: what execution adds to
-/// the header, the lists, and system transactions.
-const REST_BYTES: usize = 128 + (SYSTEM_TRANSACTIONS_MAX + 1) * 160;
+/// An upper bound on the RLP bytes to reserve for the header fields that execution fills in, the list headers and the
+/// system transactions.
+const RESERVED_BYTES: usize = 128 + (SYSTEM_TRANSACTIONS_MAX + 1) * 160;
 
-/// What the proposer chooses. Everything else of the header follows from chain and parent.
+/// The values that the proposer chooses. The rest of the header follows from the chain and the parent block.
 #[derive(Debug, Clone)]
 pub struct ProposalAttributes {
-    /// Unix seconds; at least the parent's.
+    /// The timestamp, in Unix seconds. It must not be before the parent's.
     pub timestamp: u64,
-    /// Account of the proposer.
+    /// The account of the proposer.
     pub proposer: Address,
-    /// Stop taking transactions after this time.
+    /// The maximum time to spend on adding transactions.
     pub time_max: Duration,
 }
 
-/// A candidate with its recovered sender and known hash.
+/// A candidate transaction with its hash and recovered sender.
 #[derive(Debug, Clone)]
 pub struct ProposalTransaction {
     /// The transaction.
     pub transaction: Arc<Transaction>,
-    /// Its hash.
+    /// The transaction hash.
     pub hash: B256,
-    /// Its sender.
+    /// The sender.
     pub sender: Address,
 }
 
-/// A built block, and the candidates that turned out invalid (to be dropped from the pool).
+/// A built block, with the invalid candidates that the pool should drop.
 #[derive(Debug)]
 pub struct Proposal {
-    /// Ready to be decided.
+    /// The executed block, ready for consensus.
     pub executed: ExecutedBlock,
-    /// Hash and reason.
-    pub refused: Vec<(B256, String)>,
+    /// The hash of each invalid candidate, with the reason.
+    pub rejected: Vec<(B256, String)>,
 }
 
-/// The pool's best transactions, one by one. `refuse` tells that this one was not taken, so that its sender's later
-/// ones are left out.
+/// An iterator over the best transactions in the pool.
 pub trait TransactionSource {
-    /// The next candidate: best price first, each sender's in nonce order.
+    /// Returns the next candidate, ordered by price and then by nonce for each sender.
     fn next(&mut self) -> Option<ProposalTransaction>;
-    /// The last one given was not taken.
-    fn refuse(&mut self);
+    /// Marks the last candidate as not included, so that its sender's later transactions are skipped.
+    fn skip_sender(&mut self);
 }
 
-/// Executes candidates until the block is full, and computes the header. The block need not be executed again.
+/// Executes candidates until the block is full, and computes its header. The block need not be executed again.
 ///
 /// # Errors
-/// Failed reads, and a genesis that lacks a system contract. A candidate's error is in [`Proposal::refused`].
+/// Returns an error if the state cannot be read or a system contract is missing from the genesis. Invalid candidates
+/// are reported in [`Proposal::rejected`] instead.
 pub fn propose_block(
     spec: &ChainSpec,
     parent: &Header,
@@ -89,7 +89,8 @@ pub fn propose_block(
     }
     let mut executor = BlockExecutor::new(spec, &header, true, state)?;
     executor.start(&header)?;
-    let Taken { mut transactions, mut senders, refused } = take(&mut executor, &header, attributes.time_max, source)?;
+    let SelectedTransactions { mut transactions, mut senders, rejected } =
+        select_transactions(&mut executor, &header, attributes.time_max, source)?;
     for transaction in executor.system_transactions()? {
         executor.transact_system(&transaction).map_err(|error| transaction_error(transactions.len(), error))?;
         transactions.push(transaction);
@@ -97,7 +98,7 @@ pub fn propose_block(
     }
     let withdrawals = header.withdrawals_root.map(|_| Withdrawals::default());
     let (outcome, changes) = executor.finish(&header, &[], withdrawals.as_ref())?;
-    let (state, (transactions_root, (receipts_root, logs_bloom))) = roots::beside_state(
+    let (state, (transactions_root, (receipts_root, logs_bloom))) = roots::join_state_and_roots(
         outcome.receipts.len(),
         || view.update(&changes),
         || (roots::transactions_root(&transactions), roots::receipts_root(&outcome.receipts)),
@@ -118,66 +119,69 @@ pub fn propose_block(
         total_difficulty: U256::ZERO,
         next_validators,
     };
-    Ok(Proposal { executed, refused })
+    Ok(Proposal { executed, rejected })
 }
 
-pub(crate) struct Taken {
+pub(crate) struct SelectedTransactions {
     pub(crate) transactions: Vec<Transaction>,
     pub(crate) senders: Vec<Address>,
-    refused: Vec<(B256, String)>,
+    rejected: Vec<(B256, String)>,
 }
 
 /// Executes the best candidates until the block is full.
-pub(crate) fn take(
+pub(crate) fn select_transactions(
     executor: &mut BlockExecutor<'_, &StateView>,
     header: &Header,
     time_max: Duration,
     source: &mut dyn TransactionSource,
-) -> Result<Taken, BlockError> {
+) -> Result<SelectedTransactions, BlockError> {
     let started = Instant::now();
-    let mut taken = Taken { transactions: Vec::new(), senders: Vec::new(), refused: Vec::new() };
-    let mut bytes = header.length().saturating_add(REST_BYTES);
-    let mut misfits = 0usize;
-    while executor.gas_left() >= TRANSACTION_GAS_MIN && misfits < MISFITS_MAX && started.elapsed() < time_max {
+    let mut selected = SelectedTransactions { transactions: Vec::new(), senders: Vec::new(), rejected: Vec::new() };
+    let mut bytes = header.length().saturating_add(RESERVED_BYTES);
+    let mut oversized = 0usize;
+    while executor.gas_left() >= TRANSACTION_GAS_MIN
+        && oversized < OVERSIZED_CANDIDATES_MAX
+        && started.elapsed() < time_max
+    {
         let Some(candidate) = source.next() else { break };
         let length = rlp_length(&candidate.transaction);
         if bytes.saturating_add(length) > BLOCK_RLP_BYTES_MAX {
-            misfits = misfits.saturating_add(1);
-            source.refuse();
+            oversized = oversized.saturating_add(1);
+            source.skip_sender();
             continue;
         }
         match executor.transact(&candidate.transaction, candidate.sender) {
             Ok(()) => {
                 bytes = bytes.saturating_add(length);
-                taken.transactions.push(Transaction::clone(&candidate.transaction));
-                taken.senders.push(candidate.sender);
+                selected.transactions.push(Transaction::clone(&candidate.transaction));
+                selected.senders.push(candidate.sender);
             }
             Err(TransactionError::BlockGas { .. }) => {
-                misfits = misfits.saturating_add(1);
-                source.refuse();
+                oversized = oversized.saturating_add(1);
+                source.skip_sender();
             }
             Err(TransactionError::State(error)) => return Err(error.into()),
-            // It may become valid: nothing to drop it for.
+            // The transaction may become valid later, so it stays in the pool.
             Err(TransactionError::Invalid(
                 InvalidTransaction::NonceTooHigh { .. } | InvalidTransaction::GasPriceLessThanBasefee,
-            )) => source.refuse(),
+            )) => source.skip_sender(),
             Err(invalid) => {
-                taken.refused.push((candidate.hash, invalid.to_string()));
-                source.refuse();
+                selected.rejected.push((candidate.hash, invalid.to_string()));
+                source.skip_sender();
             }
         }
     }
-    Ok(taken)
+    Ok(selected)
 }
 
-/// Bytes of a transaction inside a block.
+/// Returns the size of a transaction in an RLP-encoded block.
 fn rlp_length(transaction: &Transaction) -> usize {
     let length = transaction.encode_2718_len();
     // Typed transactions are wrapped in an RLP string.
     if transaction.is_legacy() { length } else { length.saturating_add(length_of_length(length)) }
 }
 
-/// A Pervade header without what execution computes; what votes decide is as in the parent.
+/// Returns a Pervade header without the fields that execution computes. The governed fields are copied from the parent.
 fn header_template(
     spec: &ChainSpec,
     parent: &Header,

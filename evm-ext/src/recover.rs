@@ -1,28 +1,32 @@
-//! Senders of transactions.
+//! Recovers the senders of transactions.
 use crate::BlockError;
 use alloy_consensus::transaction::SignerRecoverable;
 use alloy_primitives::Address;
 use pervade_storage::{Block, RecoveredBlock, Transaction};
 use rayon::prelude::*;
 
-/// Recoveries that one task does: each takes tens of microseconds.
+/// The minimum number of recoveries per parallel task. Each takes tens of microseconds.
 const TRANSACTIONS_PER_TASK: usize = 8;
 
-/// Gives the sender of a transaction from elsewhere, such as the pool's cache; with `None` it is recovered here.
+/// A lookup of senders that are already known, for example from the pool. If it returns `None`, the sender is recovered
+/// from the signature.
 pub type KnownSenders<'a> = &'a (dyn Fn(&Transaction) -> Option<Address> + Sync);
 
-/// Recovers in parallel the senders that `known` does not give.
-/// Signatures with a high `s` (EIP-2) are recovered too: [`crate::validate_block`] refuses them from Homestead on.
+/// Returns the senders of the transactions, recovering in parallel those that `known` does not provide.
+///
+/// Signatures with a high `s` value (EIP-2) are accepted here. [`crate::validate_block`] rejects them from Homestead
+/// on.
 ///
 /// # Errors
-/// [`BlockError::Transaction`] for the first transaction without a valid signature.
+/// Returns [`BlockError::Transaction`] for a transaction with an invalid signature.
 pub fn recover_senders(transactions: &[Transaction], known: KnownSenders<'_>) -> Result<Vec<Address>, BlockError> {
     let recover = |(index, transaction): (usize, &Transaction)| {
         known(transaction).map_or_else(
             || {
-                transaction
-                    .recover_signer_unchecked()
-                    .map_err(|_| BlockError::Transaction { index, reason: "the signature recovers no sender".into() })
+                transaction.recover_signer_unchecked().map_err(|_| BlockError::Transaction {
+                    index,
+                    reason: "failed to recover the sender from the signature".into(),
+                })
             },
             Ok,
         )
@@ -33,10 +37,10 @@ pub fn recover_senders(transactions: &[Transaction], known: KnownSenders<'_>) ->
     transactions.par_iter().enumerate().with_min_len(TRANSACTIONS_PER_TASK).map(recover).collect()
 }
 
-/// Hash and senders of a block.
+/// Computes the hash of a block and recovers its senders.
 ///
 /// # Errors
-/// As [`recover_senders`].
+/// Returns the errors of [`recover_senders`].
 pub fn recover_block(block: Block, known: KnownSenders<'_>) -> Result<RecoveredBlock, BlockError> {
     let senders = recover_senders(&block.body.transactions, known)?;
     Ok(RecoveredBlock { hash: block.header.hash_slow(), block, senders })

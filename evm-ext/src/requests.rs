@@ -1,21 +1,21 @@
-//! What a block asks of the consensus layer: deposits (EIP-6110), withdrawals (EIP-7002), consolidations (EIP-7251).
+//! Execution-layer requests (EIP-7685): deposits (EIP-6110), withdrawals (EIP-7002) and consolidations (EIP-7251).
 use crate::BlockError;
 use alloy_eips::eip7685::Requests;
 use alloy_primitives::{Address, B256, Bytes, Log, b256};
 use pervade_storage::Receipt;
 
-/// EIP-6110 request type.
+/// The request type of deposits (EIP-6110).
 pub(crate) const DEPOSIT_TYPE: u8 = 0;
-/// EIP-7002 request type.
+/// The request type of withdrawals (EIP-7002).
 pub(crate) const WITHDRAWAL_TYPE: u8 = 1;
-/// EIP-7251 request type.
+/// The request type of consolidations (EIP-7251).
 pub(crate) const CONSOLIDATION_TYPE: u8 = 2;
 
-/// Topic of `DepositEvent(bytes,bytes,bytes,bytes,bytes)`.
+/// The topic of `DepositEvent(bytes,bytes,bytes,bytes,bytes)`.
 const DEPOSIT_TOPIC: B256 = b256!("649bbc62d0e31342afea4e5cd82d4049e7e1ee912fc0889aa790803be39038c5");
-/// Length of the event's data: five offsets, five lengths, five padded values.
+/// The length of the event's data: five offsets, five lengths and five padded values.
 const DEPOSIT_DATA_BYTES: usize = 576;
-/// Position and size of public key, withdrawal credentials, amount, signature and index in that data.
+/// The position and size of the public key, withdrawal credentials, amount, signature and index in the data.
 const DEPOSIT_FIELDS: [(usize, usize); 5] = [(160, 48), (256, 32), (320, 8), (384, 96), (512, 8)];
 
 /// Appends a request list if it is not empty.
@@ -25,10 +25,10 @@ pub(crate) fn push(requests: &mut Requests, request_type: u8, data: Bytes) {
     }
 }
 
-/// All deposits that the contract logged, one after the other (EIP-6110).
+/// Returns the concatenation of all deposits that the contract logged (EIP-6110).
 ///
 /// # Errors
-/// The block is invalid if a deposit log has another layout than the deposit contract's.
+/// Returns an error if a deposit log has an invalid layout, which makes the block invalid.
 pub(crate) fn deposits(contract: Address, receipts: &[Receipt]) -> Result<Bytes, BlockError> {
     let mut deposits = Vec::new();
     let logs = receipts.iter().flat_map(|receipt| &receipt.logs);
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deposit_is_the_concatenation_of_its_fields() {
+    fn deposit_is_concatenation_of_its_fields() {
         let bytes = deposits(Address::repeat_byte(7), &[deposit_log(None), deposit_log(None)]).unwrap();
         assert_eq!(bytes.len(), 2 * 192);
         assert_eq!((bytes[0], bytes[48], bytes[80], bytes[88], bytes[184]), (1, 2, 3, 4, 5));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_offset_or_length_makes_the_block_invalid() {
+    fn rejects_deposit_with_wrong_offset_or_length() {
         for byte in [31, 63, 191, 287, 351, 415, 543] {
             assert!(deposits(Address::repeat_byte(7), &[deposit_log(Some(byte))]).is_err(), "byte {byte}");
         }

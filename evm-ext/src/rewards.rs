@@ -1,4 +1,4 @@
-//! Balance changes of a block that no transaction makes: rewards, withdrawals, the DAO fork.
+//! Balance changes outside of transactions: block rewards, withdrawals and the DAO fork.
 use crate::state::{BlockState, StateError};
 use alloy_consensus::Header;
 use alloy_eips::eip4895::Withdrawal;
@@ -8,10 +8,10 @@ use pervade_storage::StateReader;
 use revm::primitives::hardfork::SpecId;
 
 const ETHER: u128 = 1_000_000_000_000_000_000;
-/// Wei per gwei: withdrawals are stated in gwei.
+/// The number of wei in a gwei, which is the unit of withdrawals.
 const GWEI: u64 = 1_000_000_000;
 
-/// Wei for a block without ommers; `None` after the merge (Yellow Paper, EIP-649, EIP-1234).
+/// Returns the base block reward in wei, or `None` after the merge (Yellow Paper, EIP-649, EIP-1234).
 fn block_reward(spec: SpecId) -> Option<u128> {
     match spec {
         spec if spec.is_enabled_in(SpecId::MERGE) => None,
@@ -33,7 +33,7 @@ pub(crate) fn pay_rewards<R: StateReader>(
     let reward = U256::from(reward);
     let mut total = reward;
     for ommer in ommers {
-        // (8 - distance) eighths for the ommer, a thirty-second for its inclusion.
+        // The ommer's beneficiary receives (8 - distance) / 8 of the reward, and the block's beneficiary 1/32.
         let eighths = ommer.number.saturating_add(8).saturating_sub(header.number);
         let ommer_reward = reward.saturating_mul(U256::from(eighths)).wrapping_shr(3);
         state.add_balance(ommer.beneficiary, ommer_reward, clear_empty)?;
@@ -54,11 +54,11 @@ pub(crate) fn pay_withdrawals<R: StateReader>(
     Ok(())
 }
 
-/// Moves what the DAO's accounts hold to the refund contract (EIP-779).
+/// Moves the balances of the DAO's accounts to the refund contract (EIP-779).
 pub(crate) fn apply_dao_fork<R: StateReader>(state: &mut BlockState<R>) -> Result<(), StateError> {
     for address in DAO_HARDFORK_ACCOUNTS {
         let wei = state.drain_balance(address)?;
-        // Before Spurious Dragon, so even nothing creates the account.
+        // The fork precedes Spurious Dragon, so even a zero amount creates the account.
         state.add_balance(DAO_HARDFORK_BENEFICIARY, wei, false)?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Roots and bloom of a block's lists, computed in parallel and with one encoding of each item.
+//! Computes a block's trie roots and logs bloom in parallel, encoding each item only once.
 use alloy_consensus::{EMPTY_ROOT_HASH, TxReceipt};
 use alloy_eips::{Encodable2718, eip4895::Withdrawal};
 use alloy_primitives::{B256, Bloom};
@@ -6,14 +6,14 @@ use alloy_trie::root::{ordered_trie_root, ordered_trie_root_encoded};
 use pervade_storage::{Receipt, Transaction};
 use rayon::prelude::*;
 
-/// Items that one task encodes: smaller lists are not worth a task.
+/// The minimum number of items that one parallel task encodes.
 const ITEMS_PER_TASK: usize = 256;
-/// Shortest list whose root is computed on another thread.
+/// The minimum number of items for which roots are computed on another thread.
 const PARALLEL_ITEMS_MIN: usize = 16;
 
-/// Computes the state update of a block beside the roots of its lists of `items`. For few items, waking another thread takes
-/// longer than their roots.
-pub(crate) fn beside_state<S: Send, R: Send>(
+/// Runs the `state` and `roots` computations, in parallel if the block has enough `items`. For a small block, waking
+/// another thread takes longer than computing the roots.
+pub(crate) fn join_state_and_roots<S: Send, R: Send>(
     items: usize,
     state: impl FnOnce() -> S + Send,
     roots: impl FnOnce() -> R + Send,
@@ -21,7 +21,7 @@ pub(crate) fn beside_state<S: Send, R: Send>(
     if items < PARALLEL_ITEMS_MIN { (state(), roots()) } else { rayon::join(state, roots) }
 }
 
-/// Root of the transactions trie.
+/// Returns the root of the transactions trie.
 pub(crate) fn transactions_root(transactions: &[Transaction]) -> B256 {
     if transactions.is_empty() {
         return EMPTY_ROOT_HASH;
@@ -31,7 +31,7 @@ pub(crate) fn transactions_root(transactions: &[Transaction]) -> B256 {
     ordered_trie_root_encoded(&encoded)
 }
 
-/// Root of the receipts trie, and the bloom filter of all logs.
+/// Returns the root of the receipts trie and the bloom filter of all logs.
 pub(crate) fn receipts_root(receipts: &[Receipt]) -> (B256, Bloom) {
     if receipts.is_empty() {
         return (EMPTY_ROOT_HASH, Bloom::ZERO);
@@ -55,7 +55,7 @@ pub(crate) fn receipts_root(receipts: &[Receipt]) -> (B256, Bloom) {
     (ordered_trie_root_encoded(&bytes), bloom)
 }
 
-/// Root of the withdrawals trie (EIP-4895).
+/// Returns the root of the withdrawals trie (EIP-4895).
 pub(crate) fn withdrawals_root(withdrawals: &[Withdrawal]) -> B256 {
     ordered_trie_root(withdrawals)
 }

@@ -1,4 +1,4 @@
-//! Which of revm's rules a block runs under.
+//! Maps the active forks of a block to a revm [`SpecId`].
 use pervade_chainspec::{BlockForks, EthereumHardfork as Fork};
 use revm::primitives::hardfork::SpecId;
 
@@ -19,7 +19,7 @@ const NEWEST_FIRST: [(Fork, SpecId); 14] = [
     (Fork::Homestead, SpecId::HOMESTEAD),
 ];
 
-/// Rules of execution. Constantinople runs as Petersburg: revm has no rules for it (see
+/// Returns the revm spec for a block. revm has none for Constantinople, which therefore runs as Petersburg (see
 /// [`BlockForks::has_net_gas_metering`]).
 pub fn spec_id(forks: &BlockForks<'_>) -> SpecId {
     let newest = NEWEST_FIRST.iter().find(|(fork, _)| forks.is_active(*fork));
@@ -37,7 +37,7 @@ mod tests {
         ChainSpec::from_json("test.json", json.as_bytes()).unwrap()
     }
 
-    /// Each fork three blocks after the one before, the merge by difficulty, later forks by time.
+    /// Forks activate every three blocks. The merge activates by total difficulty, and later forks by time.
     const FORKS: &str = r#"{
         "chainId": 7, "homesteadBlock": 0, "eip150Block": 3, "eip155Block": 6, "eip158Block": 6, "byzantiumBlock": 9,
         "constantinopleBlock": 12, "petersburgBlock": 15, "istanbulBlock": 18, "muirGlacierBlock": 21,
@@ -47,7 +47,7 @@ mod tests {
     }"#;
 
     #[test]
-    fn each_block_runs_under_the_newest_fork_reached() {
+    fn selects_newest_active_fork() {
         let spec = chain(FORKS);
         for (number, timestamp, merged, expected) in [
             (0, 0, false, SpecId::HOMESTEAD),
@@ -78,13 +78,13 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_without_forks_stays_frontier() {
+    fn chain_without_forks_uses_frontier() {
         let spec = chain(r#"{"chainId": 1}"#);
         assert_eq!(spec_id(&spec.forks_at(u64::MAX, u64::MAX, false)), SpecId::FRONTIER);
     }
 
     #[test]
-    fn a_dao_fork_is_no_rule_of_execution() {
+    fn dao_fork_does_not_change_spec() {
         let spec = chain(&FORKS.replacen('{', r#"{"daoForkBlock": 2, "daoForkSupport": true, "#, 1));
         assert_eq!(spec_id(&spec.forks_at(2, 0, false)), SpecId::HOMESTEAD);
     }

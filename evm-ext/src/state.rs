@@ -1,9 +1,9 @@
-//! [`BlockState`]: the state while a block is executed.
+//! [`BlockState`]: the mutable state of a block during execution.
 //!
 //! ```text
 //! StateReader (parent state) --> BlockState --> revm journal (one transaction)
 //!                                    ^------------- commit after each transaction
-//!                                    '--> StateChanges (sorted, only what differs from the parent)
+//!                                    '--> StateChanges (sorted difference from the parent)
 //! ```
 use crate::code_cache::CodeCache;
 use alloy_consensus::EMPTY_ROOT_HASH;
@@ -22,7 +22,7 @@ use revm::{
 };
 use std::collections::BTreeMap;
 
-/// A failed read in the middle of an execution.
+/// A failure to read the state during execution.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct StateError(#[from] pub StorageError);
@@ -35,29 +35,29 @@ impl From<StateError> for StorageError {
     }
 }
 
-/// Accounts, slots and code that a block has read and written so far.
+/// A cache of the accounts, slots and code that a block has read and written so far.
 pub struct BlockState<R> {
     reader: R,
     accounts: AddressMap<CachedAccount>,
-    /// Code created in this block.
+    /// The code created in this block.
     code: B256Map<Bytecode>,
-    /// What precompiles kept by hash since the last transaction, also in calls that were reverted.
-    kept: B256Map<Bytes>,
-    /// What of it a slot of a precompile's account named at the end of a transaction of this block.
+    /// The blobs that precompiles have stored since the last commit, including those of reverted calls.
+    pending_blobs: B256Map<Bytes>,
+    /// The blobs of this block whose hash was in a precompile's slot at the end of a transaction.
     content: BTreeMap<B256, Bytes>,
-    /// Blocks that only this state knows (simulations).
+    /// The hashes of simulated blocks.
     block_hashes: BTreeMap<u64, B256>,
-    /// Somebody has replaced accounts or slots.
-    is_made_up: bool,
+    /// Whether state overrides have been applied.
+    has_overrides: bool,
 }
 
 struct CachedAccount {
-    /// In the parent state.
+    /// The account in the parent state.
     parent: Option<StoredAccount>,
-    /// Now.
+    /// The current account.
     info: Option<AccountInfo>,
-    /// No slot of the parent state holds any more.
-    storage_gone: bool,
+    /// Whether the storage of the parent state has been cleared.
+    storage_cleared: bool,
     slots: StorageKeyMap<CachedSlot>,
 }
 
@@ -68,36 +68,36 @@ struct CachedSlot {
 }
 
 impl<R: StateReader> BlockState<R> {
-    /// Starts from the parent state.
+    /// Creates a block state on top of the parent state.
     pub fn new(reader: R) -> Self {
         Self {
             reader,
             accounts: AddressMap::default(),
             code: B256Map::default(),
-            kept: B256Map::default(),
+            pending_blobs: B256Map::default(),
             content: BTreeMap::new(),
             block_hashes: BTreeMap::new(),
-            is_made_up: false,
+            has_overrides: false,
         }
     }
 
-    /// Lets BLOCKHASH know a block that was only simulated.
+    /// Makes the hash of a simulated block available to `BLOCKHASH`.
     pub fn set_block_hash(&mut self, number: u64, hash: B256) {
         self.block_hashes.insert(number, hash);
     }
 
-    /// The parent state.
+    /// Returns the parent state.
     pub const fn reader(&self) -> &R {
         &self.reader
     }
 
-    /// The account now; `None` if it does not exist.
+    /// Returns the current account, or `None` if it does not exist.
     pub fn account(&mut self, address: Address) -> Result<Option<&AccountInfo>, StateError> {
         Ok(self.cached(address)?.info.as_ref())
     }
 
-    /// Adds to a balance outside of transactions (rewards, withdrawals). `clear_empty`: EIP-161 holds, so that an
-    /// account which is empty afterwards does not exist; before, even nothing creates it.
+    /// Adds to a balance outside of a transaction, for rewards and withdrawals. If `clear_empty` is set (EIP-161), an
+    /// account that is still empty afterward is removed. Otherwise, even a zero amount creates the account.
     pub fn add_balance(&mut self, address: Address, wei: U256, clear_empty: bool) -> Result<(), StateError> {
         let account = self.cached(address)?;
         let mut info = account.info.clone().unwrap_or_default();
@@ -110,7 +110,7 @@ impl<R: StateReader> BlockState<R> {
         Ok(())
     }
 
-    /// Takes the whole balance of an account (DAO fork).
+    /// Sets the balance of an account to zero and returns the previous balance (DAO fork).
     pub fn drain_balance(&mut self, address: Address) -> Result<U256, StateError> {
         Ok(match &mut self.cached(address)?.info {
             Some(info) => std::mem::take(&mut info.balance),
@@ -118,24 +118,24 @@ impl<R: StateReader> BlockState<R> {
         })
     }
 
-    /// Replaces an account's fields (state overrides of calls).
+    /// Replaces an account's fields, for state overrides.
     pub fn set_account(&mut self, address: Address, info: AccountInfo) -> Result<(), StateError> {
-        self.is_made_up = true;
+        self.has_overrides = true;
         self.cached(address)?.info = Some(info);
         Ok(())
     }
 
-    /// Replaces an account's storage, all of it or single slots (state overrides of calls).
+    /// Replaces an account's whole storage or individual slots, for state overrides.
     pub fn set_slots(
         &mut self,
         address: Address,
         slots: &BTreeMap<U256, U256>,
         whole_storage: bool,
     ) -> Result<(), StateError> {
-        self.is_made_up = true;
+        self.has_overrides = true;
         if whole_storage {
             let account = self.cached(address)?;
-            account.storage_gone = true;
+            account.storage_cleared = true;
             account.slots.clear();
         }
         for (slot, value) in slots {
@@ -146,7 +146,7 @@ impl<R: StateReader> BlockState<R> {
         Ok(())
     }
 
-    /// Writes a slot outside of transactions (steps of the protocol itself). The account must exist.
+    /// Writes a slot outside of a transaction, for protocol steps. The account must exist.
     pub fn set_slot(&mut self, address: Address, slot: U256, value: U256) -> Result<(), StateError> {
         let parent = self.storage(address, slot)?;
         self.commit_content(address, value);
@@ -155,25 +155,25 @@ impl<R: StateReader> BlockState<R> {
         Ok(())
     }
 
-    /// Bytes that a precompile kept by hash, in this block or before. A slot of the state names them, so a node that
-    /// lacks them is damaged.
+    /// Returns a blob that a precompile stored in this block or an earlier one. The hash comes from a storage slot, so
+    /// a missing blob means that the database is corrupt.
     pub fn content(&self, hash: B256) -> Result<Bytes, StateError> {
-        match self.kept.get(&hash).or_else(|| self.content.get(&hash)) {
+        match self.pending_blobs.get(&hash).or_else(|| self.content.get(&hash)) {
             Some(content) => Ok(content.clone()),
-            None if self.is_made_up => Ok(self.reader.made_up_content(&hash)?),
+            None if self.has_overrides => Ok(self.reader.content_with_overrides(&hash)?),
             None => Ok(self.reader.content(&hash)?),
         }
     }
 
-    /// Keeps bytes by hash. They are handed out with the changes if, at the end of a transaction, a slot of a
-    /// precompile's account has the hash as its value.
+    /// Stores a blob and returns its hash. The blob becomes part of the block's changes only if a precompile's slot
+    /// contains the hash at the end of the transaction.
     pub fn keep_content(&mut self, content: Bytes) -> B256 {
         let hash = keccak256(&content);
-        self.kept.entry(hash).or_insert(content);
+        self.pending_blobs.entry(hash).or_insert(content);
         hash
     }
 
-    /// What differs from the parent state. Can be asked for between transactions.
+    /// Returns the changes to the parent state. It can be called between transactions.
     pub fn changes(&self) -> StateChanges {
         let mut accounts: Vec<(Address, AccountChange)> =
             self.accounts.iter().filter_map(|(address, account)| Some((*address, account.change()?))).collect();
@@ -183,11 +183,11 @@ impl<R: StateReader> BlockState<R> {
     }
 
     fn commit_content(&mut self, address: Address, value: U256) {
-        let named = B256::from(value);
+        let blob_hash = B256::from(value);
         if PRECOMPILE_ADDRESSES.contains(&address)
-            && let Some(content) = self.kept.get(&named)
+            && let Some(content) = self.pending_blobs.get(&blob_hash)
         {
-            self.content.insert(named, content.clone());
+            self.content.insert(blob_hash, content.clone());
         }
     }
 
@@ -216,16 +216,16 @@ impl CachedAccount {
             code: (account.code_hash == KECCAK256_EMPTY).then(Bytecode::default),
             account_id: None,
         });
-        Self { parent, info, storage_gone: parent.is_none(), slots: StorageKeyMap::default() }
+        Self { parent, info, storage_cleared: parent.is_none(), slots: StorageKeyMap::default() }
     }
 
     fn remove(&mut self) {
         self.info = None;
-        self.storage_gone = true;
+        self.storage_cleared = true;
         self.slots.clear();
     }
 
-    /// The account's fields now, without what is only in memory.
+    /// Returns the current values of the fields that are persisted.
     fn after(&self) -> Option<AccountState> {
         self.info.as_ref().map(|info| AccountState {
             nonce: info.nonce,
@@ -234,7 +234,7 @@ impl CachedAccount {
         })
     }
 
-    /// How it differs from the parent state; `None` if it does not.
+    /// Returns the change from the parent state, or `None` if the account is unchanged.
     fn change(&self) -> Option<AccountChange> {
         let before = self.parent.map(|account| AccountState {
             nonce: account.nonce,
@@ -242,8 +242,8 @@ impl CachedAccount {
             code_hash: account.code_hash,
         });
         let after = self.after();
-        let wiped = self.storage_gone && self.parent.is_some_and(|account| account.storage_root != EMPTY_ROOT_HASH);
-        let written = |slot: &&CachedSlot| match self.storage_gone {
+        let wiped = self.storage_cleared && self.parent.is_some_and(|account| account.storage_root != EMPTY_ROOT_HASH);
+        let written = |slot: &&CachedSlot| match self.storage_cleared {
             true => !slot.value.is_zero(),
             false => slot.value != slot.parent,
         };
@@ -265,11 +265,11 @@ impl<R: StateReader> Database for BlockState<R> {
         if let Some(info) = &mut info
             && info.nonce == 0
             && info.code_hash == KECCAK256_EMPTY
-            && !account.storage_gone
+            && !account.storage_cleared
             && account.parent.is_some_and(|parent| parent.storage_root != EMPTY_ROOT_HASH)
         {
-            // EIP-7610: no contract may be created where slots are. revm compares the code hash with the hash of
-            // nothing; zero means "no code" to it everywhere else.
+            // EIP-7610 forbids creating a contract at an account that has storage. revm detects a collision by
+            // comparing the code hash with the hash of empty code, but treats a zero hash as "no code" everywhere else.
             info.code_hash = B256::ZERO;
         }
         Ok(info)
@@ -283,7 +283,7 @@ impl<R: StateReader> Database for BlockState<R> {
             return Ok(code);
         }
         let bytes = self.reader.code(&code_hash)?;
-        // Before London a contract could begin like a delegation (EIP-7702) without being one.
+        // Before London, a contract's code could start with the EIP-7702 prefix without being a delegation.
         let code = Bytecode::new_raw_checked(bytes.clone()).unwrap_or_else(|_| Bytecode::new_legacy(bytes));
         CodeCache::shared().insert(code_hash, code.clone());
         Ok(code)
@@ -293,7 +293,7 @@ impl<R: StateReader> Database for BlockState<R> {
         let account = cached(&mut self.accounts, &self.reader, address)?;
         match account.slots.entry(slot) {
             Entry::Occupied(entry) => Ok(entry.get().value),
-            Entry::Vacant(_) if account.storage_gone => Ok(U256::ZERO),
+            Entry::Vacant(_) if account.storage_cleared => Ok(U256::ZERO),
             Entry::Vacant(entry) => {
                 let value = self.reader.storage(&address, &slot)?;
                 entry.insert(CachedSlot { parent: value, value });
@@ -311,14 +311,14 @@ impl<R: StateReader> Database for BlockState<R> {
 }
 
 impl<R: StateReader> DatabaseCommit for BlockState<R> {
-    /// revm hands over accounts as EIP-161 sees them: before Spurious Dragon it marks empty accounts that must stay as
-    /// created, or as not touched.
+    /// Commits the changes of a transaction. revm reports accounts in terms of EIP-161: before Spurious Dragon, it
+    /// marks empty accounts that must be kept as created or as untouched.
     fn commit(&mut self, changes: AddressMap<Account>) {
         for (address, account) in changes {
             if !account.is_touched() {
                 continue;
             }
-            // Every account of the journal came from `basic`, so it is here.
+            // The journal loaded every account through `basic`, so the account is cached.
             let Some(cached) = self.accounts.get_mut(&address) else { continue };
             if account.is_selfdestructed() {
                 cached.remove();
@@ -326,18 +326,18 @@ impl<R: StateReader> DatabaseCommit for BlockState<R> {
             }
             let created = account.is_created();
             if created {
-                cached.storage_gone = true;
+                cached.storage_cleared = true;
                 cached.slots.clear();
             } else if account.is_empty() {
                 cached.remove();
                 continue;
             }
-            let may_name_content = !self.kept.is_empty() && PRECOMPILE_ADDRESSES.contains(&address);
+            let may_reference_blob = !self.pending_blobs.is_empty() && PRECOMPILE_ADDRESSES.contains(&address);
             for (slot, value) in account.storage {
                 if created || value.is_changed() {
-                    let named = B256::from(value.present_value);
-                    if may_name_content && let Some(content) = self.kept.get(&named) {
-                        self.content.insert(named, content.clone());
+                    let blob_hash = B256::from(value.present_value);
+                    if may_reference_blob && let Some(content) = self.pending_blobs.get(&blob_hash) {
+                        self.content.insert(blob_hash, content.clone());
                     }
                     let cached_slot =
                         cached.slots.entry(slot).or_insert(CachedSlot { parent: U256::ZERO, value: U256::ZERO });
@@ -353,8 +353,8 @@ impl<R: StateReader> DatabaseCommit for BlockState<R> {
             }
             cached.info = Some(info);
         }
-        // What no slot names by now was kept in a call that was reverted, and is nothing to later transactions.
-        self.kept.clear();
+        // Any blob that no slot references was stored by a reverted call and must not be visible to later transactions.
+        self.pending_blobs.clear();
     }
 }
 
@@ -365,8 +365,8 @@ mod tests {
         context::Control,
         environment::Environment,
         evm::build,
-        memory_state::MemoryState,
         precompiles::{PrecompileSet, Precompiles},
+        test_utils::MemoryState,
     };
     use alloy_primitives::{TxKind, hex};
     use revm::{
@@ -379,7 +379,7 @@ mod tests {
     const CONTRACT: Address = Address::repeat_byte(0xcc);
     const OTHER: Address = Address::repeat_byte(0xdd);
 
-    /// Runs calls from [`SENDER`] one after the other and returns what they change.
+    /// Runs the calls from [`SENDER`] in order and returns their state changes.
     fn run(spec: SpecId, state: MemoryState, calls: &[TxEnv]) -> StateChanges {
         let cfg = CfgEnv::new_with_spec(spec);
         let precompiles = Precompiles::new(spec, PrecompileSet::default());
@@ -408,8 +408,8 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_handed_out() {
-        // SSTORE(0, CALLDATALOAD(0)): to 5, and back to the 7 that it was.
+    fn changes_contain_only_differences_from_parent() {
+        // The code is SSTORE(0, CALLDATALOAD(0)). Set the slot to 5, then back to its original 7.
         let state = sender().with(CONTRACT, 1, 0, &hex!("5f355f55")).with_slot(CONTRACT, 0, 7);
         let (five, seven) = (&[&[0; 31][..], &[5]].concat().leak()[..], &[&[0; 31][..], &[7]].concat().leak()[..]);
         let changes = run(SpecId::OSAKA, state, &[call(CONTRACT, 0, five), call(CONTRACT, 0, seven)]);
@@ -423,21 +423,25 @@ mod tests {
     }
 
     #[test]
-    fn touched_empty_accounts_go_from_spurious_dragon_on_and_stay_before() {
+    fn removes_touched_empty_accounts_only_from_spurious_dragon() {
         let state = || sender().with(OTHER, 0, 0, &[]);
         let changes = run(SpecId::SPURIOUS_DRAGON, state(), &[call(OTHER, 0, &[])]);
         assert_eq!(changes.accounts[&OTHER].after, None);
         let changes = run(SpecId::HOMESTEAD, state(), &[call(OTHER, 0, &[])]);
-        assert!(!changes.accounts.contains_key(&OTHER), "an existing empty account stays as it is");
+        assert!(!changes.accounts.contains_key(&OTHER), "an existing empty account is unchanged");
         let changes = run(SpecId::HOMESTEAD, sender(), &[call(OTHER, 0, &[])]);
-        assert_eq!(changes.accounts[&OTHER].after.unwrap().balance, U256::ZERO, "even nothing creates an account");
+        assert_eq!(
+            changes.accounts[&OTHER].after.unwrap().balance,
+            U256::ZERO,
+            "a zero-value transfer creates the account"
+        );
         let changes = run(SpecId::SPURIOUS_DRAGON, sender(), &[call(OTHER, 0, &[])]);
         assert!(!changes.accounts.contains_key(&OTHER));
     }
 
     #[test]
-    fn a_destroyed_contract_loses_its_slots_and_what_comes_after_finds_none() {
-        // SELFDESTRUCT to the caller; then a transfer to the address.
+    fn selfdestruct_wipes_storage_even_if_account_is_recreated() {
+        // SELFDESTRUCT to the caller, then transfer to the destroyed address.
         let state = sender().with(CONTRACT, 1, 9, &hex!("33ff")).with_slot(CONTRACT, 0, 7);
         let changes = run(SpecId::LONDON, state, &[call(CONTRACT, 0, &[]), call(CONTRACT, 3, &[])]);
         let change = &changes.accounts[&CONTRACT];
@@ -447,8 +451,8 @@ mod tests {
     }
 
     #[test]
-    fn created_code_is_handed_out_once_and_can_be_called_in_the_same_block() {
-        // Init code that returns the code 5f5fa0 (LOG0 of nothing).
+    fn created_code_is_reported_once_and_callable_in_same_block() {
+        // Init code that deploys 5f5fa0 (an empty LOG0).
         let create = TxEnv { kind: TxKind::Create, data: hex!("625f5fa05f526003601df3").into(), ..TxEnv::default() };
         let created = SENDER.create(0);
         let changes = run(SpecId::OSAKA, sender(), &[create, call(created, 0, &[])]);
@@ -458,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn no_contract_is_created_where_slots_are() {
+    fn rejects_creation_at_account_with_storage() {
         let target = SENDER.create(0);
         let state = sender().with(target, 0, 1, &[]).with_slot(target, 0, 7);
         let cfg = CfgEnv::new_with_spec(SpecId::OSAKA);

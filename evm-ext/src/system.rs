@@ -1,14 +1,14 @@
-//! System transactions: the tail of a block that the protocol itself sends (callbacks, triggers, waiting votes).
+//! System transactions, which execute callbacks, trigger actions and deferred proposals in the end-of-block phase.
 //!
 //! ```text
-//! legacy transaction (EIP-155) of SYSTEM_ACCOUNT
-//!   nonce     the account's        gas price  0
-//!   to        the precompile whose work it is
-//!   data      32 bytes: kind of work in the first, its id in the rest
+//! legacy transaction (EIP-155) from SYSTEM_ACCOUNT
+//!   nonce     the account's nonce        gas price  0
+//!   to        the precompile that scheduled the work
+//!   data      32 bytes: the kind of work (1 byte), then its ID
 //! ```
 //!
-//! They are signed with a key that everybody knows. Which ones a block has is a function of the state after its last
-//! user transaction, so every validator computes the same and refuses a block that has others.
+//! They are signed with a publicly known key. A block's system transactions are a function of the state after its last
+//! user transaction, so every validator computes the same list and rejects a block that has a different one.
 use crate::BlockError;
 use alloy_consensus::{SignableTransaction, TxLegacy};
 use alloy_primitives::{Address, TxKind, U256};
@@ -16,24 +16,24 @@ use pervade_chainspec::{
     ChainSpec,
     params::{GOVERNANCE_ADDRESS, SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
 };
-use pervade_precompiles::things::Item;
+use pervade_precompiles::things::ScheduledCall;
 use pervade_storage::{RecoveredBlock, Transaction};
 
-/// Highest byte of a waiting proposal's id in calldata. Kinds of things' work are below.
+/// The first calldata byte for a deferred proposal. Lower values are used by the Things precompile.
 const PROPOSAL_KIND: usize = 3;
 const KIND_BIT: usize = 248;
 
-/// What a system transaction does.
+/// The work that a system transaction performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SystemWork {
-    /// Enacts a proposal that waited.
+    /// Enacts a deferred governance proposal.
     Proposal(U256),
-    /// Calls a contract for a trigger or request.
-    Things(Item),
+    /// Calls a trigger's action or a request's callback.
+    Things(ScheduledCall),
 }
 
 impl SystemWork {
-    /// The precompile whose work it is.
+    /// Returns the address of the precompile that scheduled the work.
     pub(crate) fn to(self) -> Address {
         match self {
             Self::Proposal(_) => GOVERNANCE_ADDRESS,
@@ -48,19 +48,20 @@ impl SystemWork {
         }
     }
 
-    /// Reads a system transaction's target and calldata.
+    /// Decodes the work from a system transaction's recipient and calldata.
     pub(crate) fn decode(to: Option<Address>, input: &[u8]) -> Option<Self> {
         let word = U256::from_be_bytes::<32>(input.try_into().ok()?);
         match to? {
             GOVERNANCE_ADDRESS if word.wrapping_shr(KIND_BIT) == U256::from(PROPOSAL_KIND) => {
                 Some(Self::Proposal(word.wrapping_shl(8).wrapping_shr(8)))
             }
-            THINGS_ADDRESS => Item::from_word(word).map(Self::Things),
+            THINGS_ADDRESS => ScheduledCall::from_word(word).map(Self::Things),
             _ => None,
         }
     }
 
-    /// The transaction that does it. `None` only if the known key could not sign, which never happens.
+    /// Returns the signed system transaction for this work. It is `None` only if signing fails, which cannot happen
+    /// with the fixed key.
     pub(crate) fn sign(self, chain_id: u64, nonce: u64, gas_limit: u64) -> Option<Transaction> {
         let unsigned = TxLegacy {
             chain_id: Some(chain_id),
@@ -71,14 +72,14 @@ impl SystemWork {
             value: U256::ZERO,
             input: self.word().to_be_bytes::<32>().into(),
         };
-        // RFC 6979: the same bytes on every node.
+        // Signing is deterministic (RFC 6979), so every node produces the same bytes.
         let hash = unsigned.signature_hash();
         let signature = alloy_consensus::crypto::secp256k1::sign_message(SYSTEM_ACCOUNT_KEY, hash).ok()?;
         Some(unsigned.into_signed(signature).into())
     }
 }
 
-/// Number of user transactions: all before the first one of the system account.
+/// Returns the number of user transactions, which are those before the first system transaction.
 pub(crate) fn user_transactions(spec: &ChainSpec, block: &RecoveredBlock) -> usize {
     let first_system = match spec.pervade() {
         Some(_) => block.senders.iter().position(|sender| *sender == SYSTEM_ACCOUNT),
@@ -87,13 +88,14 @@ pub(crate) fn user_transactions(spec: &ChainSpec, block: &RecoveredBlock) -> usi
     first_system.unwrap_or(block.senders.len())
 }
 
-/// The tail of a block must be the computed one.
-pub(crate) fn check_tail(stated: &[Transaction], computed: &[Transaction]) -> Result<(), BlockError> {
+/// Checks that a block's system transactions equal the computed ones.
+pub(crate) fn check_system_transactions(stated: &[Transaction], computed: &[Transaction]) -> Result<(), BlockError> {
     let same = stated.len() == computed.len() && stated.iter().zip(computed).all(|(a, b)| a.tx_hash() == b.tx_hash());
     if same {
         return Ok(());
     }
-    let reason = format!("{} system transactions, computed are {} or others", stated.len(), computed.len());
+    let reason =
+        format!("the block's {} system transactions differ from the {} expected ones", stated.len(), computed.len());
     Err(BlockError::Invalid { field: "transactions", reason })
 }
 
@@ -103,11 +105,11 @@ mod tests {
     use alloy_consensus::{Transaction as _, transaction::SignerRecoverable};
 
     #[test]
-    fn a_system_transaction_is_one_of_the_system_account_and_always_the_same_bytes() {
+    fn system_transactions_are_deterministic_and_round_trip() {
         let works = [
             SystemWork::Proposal(U256::from(7)),
-            SystemWork::Things(Item::Trigger(U256::from(7))),
-            SystemWork::Things(Item::Request(U256::from(8))),
+            SystemWork::Things(ScheduledCall::Trigger(U256::from(7))),
+            SystemWork::Things(ScheduledCall::Request(U256::from(8))),
         ];
         for work in works {
             let transaction = work.sign(77, 3, 600_000).unwrap();
@@ -121,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn other_calldata_means_nothing() {
+    fn rejects_invalid_calldata() {
         for input in [&[][..], &[1; 31], &[0; 32], &[1; 33]] {
             assert_eq!(SystemWork::decode(Some(THINGS_ADDRESS), input), None, "{input:?}");
         }

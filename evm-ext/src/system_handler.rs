@@ -1,12 +1,12 @@
-//! [`SystemHandler`]: how a system transaction runs.
+//! [`SystemHandler`]: executes a system transaction.
 //!
 //! ```text
-//! begin (bookkeeping, price taken) --> the contract's function, called by the precompile --> end (outcome, change back)
+//! bookkeeping (charge the payer) --> the precompile calls the contract --> bookkeeping (record outcome, refund)
 //! ```
 //!
-//! What the function does, reverting and burning all its gas included, touches nothing else: the transaction succeeds
-//! either way, and says in its logs how it went. Should the bookkeeping itself fail, everything is undone and the
-//! transaction fails: its work is lost, the chain goes on.
+//! The contract call is isolated. Even if it reverts or runs out of gas, the transaction succeeds and reports the
+//! outcome in its logs. If the bookkeeping itself fails, the transaction reverts and its work is dropped, but the block
+//! remains valid.
 use crate::{
     context::PervadeContext,
     evm::PervadeEvm,
@@ -36,26 +36,26 @@ use std::sync::Arc;
 
 type Error = EVMError<StateError>;
 
-/// For a proposal that waited: more than ten times what the largest set of validators takes. Made-up state of a simulation could take
-/// any amount.
+/// The gas limit for enacting a deferred proposal, which is over ten times what the largest validator set needs. The
+/// overridden state of a simulation could otherwise consume any amount.
 const PROPOSAL_GAS_MAX: u64 = 1 << 28;
 
-/// Runs one piece of work as a transaction.
+/// A revm handler that executes one [`SystemWork`] item as a transaction.
 pub(crate) struct SystemHandler<R: StateReader, I = ()> {
     chain: Arc<PervadeConfig>,
     work: SystemWork,
-    watch: Watch<R, I>,
+    hooks: InspectorHooks<R, I>,
 }
 
-/// What an inspector changes: it sees the frames of called contracts, and the logs of the bookkeeping.
-struct Watch<R: StateReader, I> {
+/// The hooks through which an inspector sees the frames of the called contract and the logs of the bookkeeping.
+struct InspectorHooks<R: StateReader, I> {
     run_frames: fn(&mut SystemHandler<R, I>, &mut PervadeEvm<R, I>, FrameInit) -> Result<FrameResult, Error>,
-    /// Gets the number of logs before the bookkeeping.
-    logged: fn(&mut PervadeEvm<R, I>, usize),
+    /// Called after bookkeeping with the number of logs that existed before it.
+    report_logs: fn(&mut PervadeEvm<R, I>, usize),
 }
 
-/// What a piece of work came to.
-struct Done {
+/// The result of a completed work item.
+struct WorkOutput {
     output: Bytes,
     gas_used: u64,
     refund: i64,
@@ -64,11 +64,11 @@ struct Done {
 impl<R: StateReader, I> SystemHandler<R, I> {
     pub(crate) fn new(chain: Arc<PervadeConfig>, work: SystemWork) -> Self {
         let run_frames = |handler: &mut Self, evm: &mut _, first| handler.run_exec_loop(evm, first);
-        Self { chain, work, watch: Watch { run_frames, logged: |_, _| {} } }
+        Self { chain, work, hooks: InspectorHooks { run_frames, report_logs: |_, _| {} } }
     }
 
-    /// Bookkeeping with its own gas; answers what it used of it.
-    fn book<T>(
+    /// Runs a bookkeeping step with a separate gas limit. Returns the result and the gas used.
+    fn run_bookkeeping<T>(
         &self,
         evm: &mut PervadeEvm<R, I>,
         body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
@@ -77,45 +77,49 @@ impl<R: StateReader, I> SystemHandler<R, I> {
             SystemWork::Proposal(_) => GOVERNANCE_ADDRESS,
             SystemWork::Things(_) => THINGS_ADDRESS,
         };
-        // The rest is bounded by what callbacks reserve.
+        // The bookkeeping of a scheduled call is limited to the overhead that was reserved for it.
         let limit = if address == GOVERNANCE_ADDRESS { PROPOSAL_GAS_MAX } else { CALLBACK_OVERHEAD_GAS };
         let logs = evm.ctx_mut().journal().logs().len();
-        let booked = run_as_protocol(evm.ctx_mut(), &self.chain, address, limit, body);
-        (self.watch.logged)(evm, logs);
-        booked
+        let result = run_as_protocol(evm.ctx_mut(), &self.chain, address, limit, body);
+        (self.hooks.report_logs)(evm, logs);
+        result
     }
 
-    fn run_work(&mut self, evm: &mut PervadeEvm<R, I>) -> Result<Result<Done, PrecompileError>, Error> {
+    fn run_work(&mut self, evm: &mut PervadeEvm<R, I>) -> Result<Result<WorkOutput, PrecompileError>, Error> {
         let item = match self.work {
             SystemWork::Proposal(id) => {
-                let booked = self.book(evm, |frame| governance::enact_waiting(frame, id));
-                return Ok(booked.map(|((), gas_used)| Done { output: Bytes::new(), gas_used, refund: 0 }));
+                let result = self.run_bookkeeping(evm, |frame| governance::enact_waiting(frame, id));
+                return Ok(result.map(|((), gas_used)| WorkOutput { output: Bytes::new(), gas_used, refund: 0 }));
             }
             SystemWork::Things(item) => item,
         };
-        let (callback, begun_gas) = match self.book(evm, |frame| things::begin(frame, item)) {
-            Ok(begun) => begun,
+        let (callback, start_gas) = match self.run_bookkeeping(evm, |frame| things::start_call(frame, item)) {
+            Ok(started) => started,
             Err(error) => return Ok(Err(error)),
         };
         let Some(callback) = callback else {
-            return Ok(Ok(Done { output: Bytes::new(), gas_used: begun_gas, refund: 0 }));
+            return Ok(Ok(WorkOutput { output: Bytes::new(), gas_used: start_gas, refund: 0 }));
         };
         let limit = callback.gas;
         let result = self.call(evm, callback)?;
         let succeeded = result.result.is_ok();
         let used = if result.result.is_ok_or_revert() { limit.saturating_sub(result.gas.remaining()) } else { limit };
         let refund = if succeeded { result.gas.refunded() } else { 0 };
-        let gas = begun_gas.saturating_add(used);
-        let ended = self.book(evm, |frame| {
+        let gas = start_gas.saturating_add(used);
+        let ended = self.run_bookkeeping(evm, |frame| {
             if !succeeded {
-                things::tell_failure(frame, item, &result.output)?;
+                things::emit_failure(frame, item, &result.output)?;
             }
-            things::end(frame, item, succeeded, gas)
+            things::finish_call(frame, item, succeeded, gas)
         });
-        Ok(ended.map(|((), ended_gas)| Done { output: result.output, gas_used: gas.saturating_add(ended_gas), refund }))
+        Ok(ended.map(|((), end_gas)| WorkOutput {
+            output: result.output,
+            gas_used: gas.saturating_add(end_gas),
+            refund,
+        }))
     }
 
-    /// Calls a contract in the precompile's name.
+    /// Calls a contract with the Things precompile as the caller.
     fn call(&mut self, evm: &mut PervadeEvm<R, I>, callback: things::Callback) -> Result<InterpreterResult, Error> {
         let context: &mut PervadeContext<R> = evm.ctx_mut();
         let journal = context.journal_mut();
@@ -144,7 +148,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
             charged_new_account_state_gas: false,
         };
         let first = FrameInit { depth: 0, memory, frame_input: FrameInput::Call(Box::new(inputs)) };
-        match (self.watch.run_frames)(self, evm, first)? {
+        match (self.hooks.run_frames)(self, evm, first)? {
             FrameResult::Call(outcome) => Ok(outcome.result),
             FrameResult::Create(outcome) => Ok(outcome.result),
         }
@@ -156,7 +160,7 @@ impl<R: StateReader, I> Handler for SystemHandler<R, I> {
     type Error = Error;
     type HaltReason = HaltReason;
 
-    /// The price is zero, whatever the base fee.
+    /// Accepts a gas price of zero regardless of the base fee.
     fn validate_env(&self, evm: &mut Self::Evm) -> Result<(), Error> {
         let context = evm.ctx();
         let base_fee = std::mem::take(&mut context.block.basefee);
@@ -173,17 +177,17 @@ impl<R: StateReader, I> Handler for SystemHandler<R, I> {
     ) -> Result<Option<FrameResult>, Error> {
         let mut frame_gas = Gas::new(gas.remaining());
         let (result, output) = match self.run_work(evm)? {
-            Ok(done) => {
+            Ok(work) => {
                 evm.ctx().journal_mut().checkpoint_commit();
-                // What the bookkeeping of a large vote takes beyond the limit is the protocol's own.
-                let _ = frame_gas.record_regular_cost(done.gas_used.min(gas.remaining()));
-                frame_gas.record_refund(done.refund);
-                (InstructionResult::Stop, done.output)
+                // A large proposal may use more gas than the transaction's limit. The excess is not charged.
+                let _ = frame_gas.record_regular_cost(work.gas_used.min(gas.remaining()));
+                frame_gas.record_refund(work.refund);
+                (InstructionResult::Stop, work.output)
             }
             Err(PrecompileError::State(error)) => return Err(EVMError::Database(state_error(error))),
-            Err(PrecompileError::Revert(output)) => {
+            Err(PrecompileError::Revert(revert)) => {
                 evm.ctx().journal_mut().checkpoint_revert(checkpoint);
-                (InstructionResult::Revert, output)
+                (InstructionResult::Revert, revert.data)
             }
             Err(PrecompileError::OutOfGas) => {
                 evm.ctx().journal_mut().checkpoint_revert(checkpoint);
@@ -201,15 +205,15 @@ impl<R: StateReader, I> SystemHandler<R, I>
 where
     I: Inspector<PervadeContext<R>, EthInterpreter>,
 {
-    /// As [`Self::new`], under the machine's inspector: to be run with [`InspectorHandler::inspect_run`].
+    /// Like [`Self::new`], but reports to the EVM's inspector. Run it with [`InspectorHandler::inspect_run`].
     pub(crate) fn inspected(chain: Arc<PervadeConfig>, work: SystemWork) -> Self {
         let run_frames = |handler: &mut Self, evm: &mut _, first| handler.inspect_run_exec_loop(evm, first);
-        let logged = |evm: &mut PervadeEvm<R, I>, before: usize| {
+        let report_logs = |evm: &mut PervadeEvm<R, I>, before: usize| {
             let (context, inspector) = evm.ctx_inspector();
             let logs = context.journal().logs().get(before..).unwrap_or_default().to_vec();
             logs.into_iter().for_each(|log| inspector.log(context, log));
         };
-        Self { chain, work, watch: Watch { run_frames, logged } }
+        Self { chain, work, hooks: InspectorHooks { run_frames, report_logs } }
     }
 }
 
@@ -219,7 +223,7 @@ where
 {
     type IT = EthInterpreter;
 
-    /// The work as a whole is a call of the precompile by the system account; contracts are called inside it.
+    /// Reports the work as a call from the system account to the precompile, with the contract call nested inside it.
     fn inspect_execution(
         &mut self,
         evm: &mut Self::Evm,
@@ -242,9 +246,10 @@ where
             charged_new_account_state_gas: false,
         };
         let (context, inspector) = evm.ctx_inspector();
-        // Tracers take a call's depth from the journal, where the work as a whole has opened its checkpoint already.
+        // Tracers derive the call depth from the journal, in which the transaction's checkpoint is already open. Close
+        // it while the call is reported.
         context.journal_mut().checkpoint_commit();
-        // They look on: none answers in place of the callee.
+        // Tracers only observe, so they never override the outcome.
         let _ = inspector.call(context, &mut inputs);
         let _ = context.journal_mut().checkpoint();
         let mut result = self.execution(evm, checkpoint, gas)?;

@@ -1,7 +1,7 @@
-//! Transactions whose price has more than 128 bits.
+//! Stateless validation of encoded transactions, including those whose gas price exceeds 128 bits.
 //!
-//! Such a price is valid in form, though nobody can pay it, and [`Transaction`] cannot hold it. What can be told of
-//! such a transaction without executing it is told here.
+//! Such a price is well-formed, although no account can pay it, and [`Transaction`] cannot represent it. This module
+//! validates such transactions as far as possible without executing them.
 use crate::{AdmissionError, IntrinsicGas, check_transaction};
 use alloy_consensus::{Transaction as _, crypto::secp256k1::recover_signer_unchecked, transaction::SignerRecoverable};
 use alloy_eips::Decodable2718;
@@ -10,28 +10,29 @@ use alloy_rlp::{Decodable, EMPTY_STRING_CODE, Header, PayloadView};
 use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_storage::Transaction;
 
-/// The highest price that [`Transaction`] holds.
+/// The highest gas price that [`Transaction`] can represent.
 const MAX_NARROW: U256 = U256::from_limbs([u64::MAX, u64::MAX, 0, 0]);
-/// Items of a signature at the end of a transaction: v or parity, r, s.
+/// The number of signature fields at the end of a transaction: `v` or parity, `r` and `s`.
 const SIGNATURE_ITEMS: usize = 3;
 
-/// A transaction that is valid whatever the state is.
+/// A transaction that has passed stateless validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdmittedTransaction {
-    /// Its hash.
+    /// The transaction hash.
     pub hash: B256,
-    /// Who signed it.
+    /// The sender.
     pub sender: Address,
-    /// What it needs before its first instruction.
+    /// The intrinsic and floor gas.
     pub gas: IntrinsicGas,
-    /// The transaction; `None` if its price has more than 128 bits, so that no account can pay it.
+    /// The transaction, or `None` if its gas price exceeds 128 bits.
     pub transaction: Option<Transaction>,
 }
 
-/// Decodes an EIP-2718 transaction and checks all its rules that do not depend on the state.
+/// Decodes an EIP-2718 transaction and checks all stateless rules.
 ///
 /// # Errors
-/// The first rule that it breaks; [`AdmissionError::Encoding`] if the bytes are no transaction.
+/// Returns [`AdmissionError::Encoding`] if the bytes are not a transaction, or an error for the first rule that it
+/// violates.
 pub fn admit_encoded(
     spec: &ChainSpec,
     bytes: &[u8],
@@ -48,7 +49,7 @@ pub fn admit_encoded(
     };
     let Some(wide) = WideTransaction::parse(bytes) else { return Err(error) };
     let Some(narrow) = wide.narrowed() else { return Err(error) };
-    // What does not depend on the prices holds for the highest price that fits as it does for these.
+    // Check the rules that do not depend on prices on a copy whose prices are clamped to 128 bits.
     let gas = check_transaction(spec, &narrow, forks)?;
     wide.check_prices(narrow.gas_limit())?;
     let hash = wide.signing_hash(narrow.chain_id());
@@ -56,18 +57,19 @@ pub fn admit_encoded(
     Ok(AdmittedTransaction { hash: keccak256(bytes), sender, gas, transaction: None })
 }
 
-/// A transaction as the items of its list.
+/// A transaction with a price above 128 bits, as a list of raw RLP items.
 struct WideTransaction<'a> {
-    /// EIP-2718 type; `None` for a legacy transaction.
+    /// The EIP-2718 type, or `None` for a legacy transaction.
     transaction_type: Option<u8>,
-    /// In RLP, with their headers.
+    /// The RLP-encoded fields, including their headers.
     items: Vec<&'a [u8]>,
-    /// Positions of the prices: the fee cap last.
+    /// The indexes of the price fields. The fee cap is last.
     prices: &'static [usize],
 }
 
 impl<'a> WideTransaction<'a> {
-    /// `None` if the bytes are no list of a known type, or no price has more than 128 bits.
+    /// Parses a transaction. Returns `None` if the bytes are not an RLP list of a known type, or if all prices fit into
+    /// 128 bits.
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (transaction_type, mut list, prices): (_, _, &[usize]) = match bytes {
             [0x01, list @ ..] => (Some(1), list, &[2]),
@@ -85,7 +87,7 @@ impl<'a> WideTransaction<'a> {
         U256::decode(&mut item).ok()
     }
 
-    /// The same transaction with prices that fit.
+    /// Returns the transaction with its prices clamped to 128 bits.
     fn narrowed(&self) -> Option<Transaction> {
         let mut items: Vec<Vec<u8>> = self.items.iter().map(|item| item.to_vec()).collect();
         for index in self.prices {
@@ -109,7 +111,8 @@ impl<'a> WideTransaction<'a> {
         }
     }
 
-    /// Hash that the sender signed. Legacy transactions with a chain id sign it in place of the signature (EIP-155).
+    /// Returns the hash that the sender signed. In a legacy transaction, the chain ID replaces the signature fields
+    /// (EIP-155).
     fn signing_hash(&self, chain_id: Option<u64>) -> B256 {
         let signed = self.items.len().saturating_sub(SIGNATURE_ITEMS);
         let mut items: Vec<&[u8]> = self.items.iter().take(signed).copied().collect();

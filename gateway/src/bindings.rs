@@ -1,42 +1,43 @@
-//! From a thing's description and a request's input to an answer, or to a stream of the thing's own messages.
+//! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
 use crate::{
     Input, Operation, Thing, amqp, coap,
     config::GatewayConfig,
     error::{Failure, FailureCode, GatewayError},
-    exchange::{Exchange, Reach, Response},
+    exchange::{BindingContext, Exchange, Response},
     http,
-    ipfs::{self, Content},
+    ipfs::{self, IpfsContent},
     mqtt,
     policy::{Admitted, Policy, Resolve},
-    subscription::{Line, Subscription},
+    subscription::{Subscription, SubscriptionSink},
     target::{Scheme, Target},
-    telegram::Opener,
+    telegram::Decryptor,
     tls::Tls,
 };
 use alloy_primitives::{hex, keccak256};
 use std::{net::SocketAddr, sync::Arc};
 
-/// The protocols that a gateway speaks, under its operator's policy.
+/// The gateway's protocol bindings, restricted by the operator's policy.
 #[derive(Clone)]
 pub struct Bindings {
-    reach: Arc<Reach>,
+    context: Arc<BindingContext>,
 }
 
 impl Bindings {
-    /// Bindings for a configuration; names are found by `resolver`.
+    /// Creates the bindings for `config`, using `resolver` for DNS lookups.
     ///
     /// # Errors
-    /// [`GatewayError::Field`] if a certificate cannot be used.
+    /// Returns [`GatewayError::Field`] if a configured certificate is invalid.
     pub fn new(config: GatewayConfig, resolver: impl Resolve + 'static) -> Result<Self, GatewayError> {
         let policy = Policy::new(config, Box::new(resolver));
         let tls = Tls::new(policy.config())?;
-        Ok(Self { reach: Arc::new(Reach { policy, tls }) })
+        Ok(Self { context: Arc::new(BindingContext { policy, tls }) })
     }
 
-    /// Which form an operation would use: its address, as the operator's rules judge it, and where a socket would be opened.
+    /// Selects the form for an operation without connecting. Returns the URL that the allow list is matched against and
+    /// the socket address that would be used.
     ///
     /// # Errors
-    /// [`Failure`] if none can be used; that which says most.
+    /// Returns the most informative [`Failure`] if no form is usable.
     pub async fn locate(
         &self,
         thing: &Thing,
@@ -44,16 +45,17 @@ impl Bindings {
         affordance: &str,
         input: &Input,
     ) -> Result<(String, SocketAddr), Failure> {
-        let (admitted, _) = self.reach.choose(thing, operation, affordance, input, [0; 32]).await?;
+        let (admitted, _) = self.context.choose(thing, operation, affordance, input, [0; 32]).await?;
         Ok((admitted.target().to_string(), admitted.address()))
     }
 
-    /// Performs an operation once, over the first form that this gateway speaks and its operator allows, within
-    /// [`crate::limits::ATTEMPT_TIMEOUT`] or what the operator set. `key` names the request: a thing that was commanded twice with
-    /// one key has been commanded once.
+    /// Makes one attempt at an operation, using the first form that the gateway supports and the operator allows.
+    ///
+    /// The attempt times out after [`crate::limits::ATTEMPT_TIMEOUT`] or the configured shorter limit. `key` is the
+    /// request's idempotency key, which lets the device ignore a repeated command.
     ///
     /// # Errors
-    /// [`Failure`] with the code that the chain is told.
+    /// Returns a [`Failure`] with the code to report on chain.
     pub async fn perform(
         &self,
         thing: &Thing,
@@ -62,63 +64,68 @@ impl Bindings {
         input: &Input,
         key: [u8; 32],
     ) -> Result<Response, Failure> {
-        let reach = &*self.reach;
-        let opener = Opener::of(&reach.policy.config().keys, thing, operation, affordance, input)?;
+        let context = &*self.context;
+        let decryptor = Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input)?;
         let attempt = async {
-            let (admitted, exchange) = reach.choose(thing, operation, affordance, input, key).await?;
+            let (admitted, exchange) = context.choose(thing, operation, affordance, input, key).await?;
             match admitted.target().scheme {
-                Scheme::Http | Scheme::Https => http::perform(reach, &admitted, &exchange).await,
+                Scheme::Http | Scheme::Https => http::perform(context, &admitted, &exchange).await,
                 Scheme::Coap => coap::perform(&admitted, &exchange).await,
-                Scheme::Mqtt | Scheme::Mqtts => mqtt::perform(reach, &admitted, &exchange).await,
-                Scheme::Amqp | Scheme::Amqps => amqp::perform(reach, &admitted, &exchange).await,
+                Scheme::Mqtt | Scheme::Mqtts => mqtt::perform(context, &admitted, &exchange).await,
+                Scheme::Amqp | Scheme::Amqps => amqp::perform(context, &admitted, &exchange).await,
             }
         };
-        // A binding's future holds its buffers: on the heap, not in every caller's.
-        let attempt = Box::pin(tokio::time::timeout(reach.policy.config().attempt_timeout, attempt));
-        let answer = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
-        let Some(opener) = opener else { return Ok(answer) };
-        Ok(Response { body: opener.open(&answer.body)?, content_type: None, ..answer })
+        // The future contains the binding's buffers. Box it to keep the callers' futures small.
+        let attempt = Box::pin(tokio::time::timeout(context.policy.config().attempt_timeout, attempt));
+        let response = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        let Some(decryptor) = decryptor else { return Ok(response) };
+        Ok(Response { body: decryptor.decrypt(&response.body)?, content_type: None, ..response })
     }
 
-    /// Fetches bytes of a file by its content identifier (binary or text; length 0: to its end) from the operator's gateways of
-    /// IPFS, with the blocks that prove them. Every block was hashed; whoever reports them need not be trusted either.
+    /// Fetches a byte range of a file from the configured IPFS gateways, together with the blocks that prove it.
+    ///
+    /// `id` is a content identifier (CID) in binary or text form. A `length` of 0 reads to the end of the file. Every
+    /// block is verified against its hash, so the result does not depend on trust in any gateway.
     ///
     /// # Errors
-    /// [`Failure`] with the code that the chain is told: malformed if what comes is not what was asked for, too large if the
-    /// proof has more than [`crate::limits::CONTENT_BYTES_MAX`].
-    pub async fn content(&self, id: &[u8], offset: u64, length: u64) -> Result<Content, Failure> {
-        let wanted = ipfs::Wanted::parse(id, offset, length)?;
-        let limit = self.reach.policy.config().attempt_timeout;
-        let attempt = Box::pin(tokio::time::timeout(limit, ipfs::fetch(&self.reach, &wanted)));
+    /// Returns [`FailureCode::Malformed`] if the data does not match the CID, and [`FailureCode::TooLarge`] if the
+    /// proof exceeds [`crate::limits::CONTENT_BYTES_MAX`].
+    pub async fn content(&self, id: &[u8], offset: u64, length: u64) -> Result<IpfsContent, Failure> {
+        let range = ipfs::ContentRequest::parse(id, offset, length)?;
+        let limit = self.context.policy.config().attempt_timeout;
+        let attempt = Box::pin(tokio::time::timeout(limit, ipfs::fetch(&self.context, &range)));
         attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
     }
 
-    /// Follows a property ([`Operation::ObserveProperty`]) or an event ([`Operation::SubscribeEvent`]), over the first form that
-    /// this gateway speaks and its operator allows: MQTT with a persistent session, AMQP with a durable queue, CoAP by
-    /// observation, HTTP by long polling. [`Thing::followed`] lists what a description offers.
+    /// Subscribes to a property ([`Operation::ObserveProperty`]) or an event ([`Operation::SubscribeEvent`]).
     ///
-    /// `gateway` names this gateway, the same after every restart (its account's address): the broker keeps messages under that
-    /// name while the gateway is away. Two gateways with one name steal each other's messages.
+    /// The first supported and allowed form is used: a persistent MQTT session, a durable AMQP queue, CoAP observation
+    /// or HTTP long polling. [`Thing::followed`] lists the affordances that can be subscribed to.
     ///
-    /// Nothing is acknowledged to the broker or the thing before [`crate::Receipt::accept`]; a dropped receipt gives its message
-    /// back. Every message that a broker keeps comes at least once, also across restarts. A connection that is lost, or
-    /// not to be had, is a failure in the stream, and is built anew (by policy anew: names are resolved again).
+    /// `gateway` must identify this gateway uniquely and stay the same across restarts; its account address is
+    /// suitable. The broker queues messages under this name while the gateway is offline. Two gateways with the same
+    /// name would consume each other's messages.
+    ///
+    /// A message is not acknowledged until [`crate::AckHandle::accept`] is called. Dropping the handle causes a
+    /// redelivery, so every message that a broker queues is delivered at least once, even across restarts. A connection
+    /// failure appears as an error in the stream. The subscription then reconnects, resolving the host and checking the
+    /// policy again.
     ///
     /// ```ignore
     /// let mut messages = bindings.subscribe(&thing, Operation::SubscribeEvent, "delivered", "0x51…e2").await?;
     /// while let Some(message) = messages.next().await {
     ///     match message {
     ///         Ok(message) => {
-    ///             publish(&message.body).await?;      // the chain has it, or has refused it for ever
-    ///             message.receipt.accept();
+    ///             publish(&message.body).await?;      // included in a block, or permanently rejected
+    ///             message.ack_handle.accept();
     ///         }
-    ///         Err(failure) => warn!(%failure),        // the stream goes on, or says None next
+    ///         Err(failure) => warn!(%failure),        // the stream continues unless the failure is permanent
     ///     }
     /// }
     /// ```
     ///
     /// # Errors
-    /// [`Failure`] if no form can be followed. That a broker is away is none: the stream tells.
+    /// Returns a [`Failure`] if no form is usable. An unreachable broker is reported through the stream instead.
     pub async fn subscribe(
         &self,
         thing: &Thing,
@@ -129,33 +136,39 @@ impl Bindings {
         if !operation.is_subscription() {
             return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
         }
-        // Where a name leads changes, so that is looked at with every connection.
-        let list = async |target| self.reach.policy.list(&target);
-        self.reach.choose_by(thing, operation, affordance, (&Input::default(), [0; 32]), list).await?;
-        let opener = Opener::of(&self.reach.policy.config().keys, thing, operation, affordance, &Input::default())?;
-        let (reach, thing, affordance) = (self.reach.clone(), thing.clone(), affordance.to_owned());
+        // Only check the allow list here. DNS records can change, so each connection checks the resolved address.
+        let check_allow_list = async |target| self.context.policy.check_allow_list(&target);
+        self.context.choose_by(thing, operation, affordance, &Input::default(), [0; 32], check_allow_list).await?;
+        let decryptor = Decryptor::for_affordance(
+            &self.context.policy.config().keys,
+            thing,
+            operation,
+            affordance,
+            &Input::default(),
+        )?;
+        let (context, thing, affordance) = (self.context.clone(), thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
-        Ok(Subscription::start(move |mut line| {
-            let (reach, thing, affordance, session) =
-                (reach.clone(), thing.clone(), affordance.clone(), session.clone());
+        Ok(Subscription::start(move |mut sink| {
+            let (context, thing, affordance, session) =
+                (context.clone(), thing.clone(), affordance.clone(), session.clone());
             async move {
-                let failure = reach.follow(&thing, operation, &affordance, &session, &mut line).await;
-                (line, failure)
+                let failure = context.run_subscription(&thing, operation, &affordance, &session, &mut sink).await;
+                (sink, failure)
             }
         })
-        .opened_by(opener))
+        .with_decryptor(decryptor))
     }
 }
 
-impl Reach {
-    /// Runs one connection of a subscription until it fails.
-    async fn follow(
+impl BindingContext {
+    /// Runs one connection of a subscription and returns the failure that ended it.
+    async fn run_subscription(
         &self,
         thing: &Thing,
         operation: Operation,
         affordance: &str,
         session: &str,
-        line: &mut Line,
+        sink: &mut SubscriptionSink,
     ) -> Failure {
         let input = Input::default();
         let chosen = self.choose(thing, operation, affordance, &input, [0; 32]);
@@ -165,20 +178,25 @@ impl Reach {
             Err(failure) => return failure,
         };
         let ended = match admitted.target().scheme {
-            Scheme::Mqtt | Scheme::Mqtts => Box::pin(mqtt::follow(self, &admitted, &exchange, session, line)).await,
-            Scheme::Amqp | Scheme::Amqps => Box::pin(amqp::follow(self, &admitted, &exchange, session, line)).await,
-            Scheme::Coap => Box::pin(coap::follow(&admitted, &exchange, line)).await,
-            Scheme::Http | Scheme::Https => Box::pin(http::follow(self, &admitted, &exchange, line)).await,
+            Scheme::Mqtt | Scheme::Mqtts => {
+                Box::pin(mqtt::run_subscription(self, &admitted, &exchange, session, sink)).await
+            }
+            Scheme::Amqp | Scheme::Amqps => {
+                Box::pin(amqp::run_subscription(self, &admitted, &exchange, session, sink)).await
+            }
+            Scheme::Coap => Box::pin(coap::run_subscription(&admitted, &exchange, sink)).await,
+            Scheme::Http | Scheme::Https => Box::pin(http::run_subscription(self, &admitted, &exchange, sink)).await,
         };
         match ended {
-            // One message that is too large does not end what follows it.
+            // An oversized message must not end the subscription.
             Err(failure) if failure.code == FailureCode::TooLarge => Failure { transient: true, ..failure },
             Err(failure) => failure,
             Ok(never) => match never {},
         }
     }
 
-    /// The first form that can be used; else the failure that says most: a refusal by the operator before the rest.
+    /// Selects the first usable form. If there is none, returns the most informative failure, preferring a policy
+    /// rejection.
     async fn choose(
         &self,
         thing: &Thing,
@@ -187,56 +205,62 @@ impl Reach {
         input: &Input,
         key: [u8; 32],
     ) -> Result<(Admitted, Exchange), Failure> {
-        self.choose_by(thing, operation, affordance, (input, key), |target| self.policy.admit(target)).await
+        self.choose_by(thing, operation, affordance, input, key, |target| self.policy.admit(target)).await
     }
 
-    /// The same for any word on a target.
+    /// Selects a form like [`Self::choose`], but checks each target with `admit`.
     async fn choose_by<T, F>(
         &self,
         thing: &Thing,
         operation: Operation,
         affordance: &str,
-        (input, key): (&Input, [u8; 32]),
+        input: &Input,
+        key: [u8; 32],
         admit: impl Fn(Target) -> F,
     ) -> Result<(T, Exchange), Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let mut worst: Option<Failure> = None;
+        let mut best_failure: Option<Failure> = None;
         for mut form in thing.forms(operation, affordance)? {
             let chosen = async {
-                let target =
-                    Target::of(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;
+                let target = Target::from_form(
+                    thing,
+                    operation,
+                    &mut form,
+                    &thing.variables(operation, affordance, &input.variables),
+                )?;
                 let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
                 let exchange = Exchange { operation, form, body, key };
                 if matches!(target.scheme, Scheme::Http | Scheme::Https) {
                     http::method(&exchange)?;
                 }
                 let admitted = admit(target.clone()).await?;
-                self.policy.can_show(&target, &exchange.form.security)?;
+                self.policy.check_credentials(&target, &exchange.form.security)?;
                 Ok::<_, Failure>((admitted, exchange))
             };
             match chosen.await {
                 Ok(chosen) => return Ok(chosen),
                 Err(failure) => {
-                    let clearer = |worst: &Failure| {
-                        worst.code == FailureCode::UnsupportedForm || failure.code == FailureCode::NotAllowed
+                    let is_more_informative = |best_failure: &Failure| {
+                        best_failure.code == FailureCode::UnsupportedForm || failure.code == FailureCode::NotAllowed
                     };
-                    if worst.as_ref().is_none_or(clearer) {
-                        worst = Some(failure);
+                    if best_failure.as_ref().is_none_or(is_more_informative) {
+                        best_failure = Some(failure);
                     }
                 }
             }
         }
-        Err(worst.unwrap_or_else(|| Failure::unsupported("no form")))
+        Err(best_failure.unwrap_or_else(|| Failure::unsupported("no usable form")))
     }
 }
 
-/// A session's name at a broker: 22 letters and digits, which every broker takes (MQTT 3.1.1, 3.1.3.1).
+/// Derives a broker session name. It has 22 alphanumeric characters, which every broker must accept (MQTT 3.1.1,
+/// section 3.1.3.1).
 fn session_name(gateway: &str, thing: &Thing, operation: Operation, affordance: &str) -> String {
     let parts = [gateway, thing.id(), operation.name(), affordance];
-    let of = keccak256(serde_json::json!(parts).to_string());
-    format!("pv{}", hex::encode(of.get(..10).unwrap_or_default()))
+    let digest = keccak256(serde_json::json!(parts).to_string());
+    format!("pv{}", hex::encode(digest.get(..10).unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -244,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_has_one_name_for_ever() {
+    fn session_name_is_stable_and_unique() {
         let thing = Thing::parse(br#"{"id": "urn:door"}"#).unwrap();
         let name = session_name("0x01", &thing, Operation::SubscribeEvent, "opened");
         assert_eq!(name, session_name("0x01", &thing, Operation::SubscribeEvent, "opened"));

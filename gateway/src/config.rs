@@ -1,35 +1,35 @@
-//! What an operator allows a gateway, and the credentials that it has: a TOML file.
+//! The gateway's TOML configuration: the operator's allow list, aliases and credentials.
 //!
 //! ```toml
-//! ca = ["consortium-ca.pem"]        # authorities trusted besides the public ones
-//! attempt_ms = 10000                # how long one attempt may take, at most 10,000
+//! ca = ["consortium-ca.pem"]        # additional trusted certificate authorities
+//! attempt_ms = 10000                # timeout of one attempt, at most 10,000
 //!
-//! [[allow]]                         # everything else is refused
+//! [[allow]]                         # everything else is denied
 //! scheme = "https"
-//! host = "*.carrier.example"        # a name, an address, or all names below one
-//! port = 8443                       # the scheme's own if left out
-//! path = "/v1/quotes/*"             # * stands for a part of a segment or a whole one, ** at the end for any rest
+//! host = "*.carrier.example"        # a host name, an IP address or a subdomain wildcard
+//! port = 8443                       # defaults to the scheme's port
+//! path = "/v1/quotes/*"             # * matches within a segment, a trailing ** matches any suffix
 //!
-//! [[alias]]                         # the only way to addresses that are not public
+//! [[alias]]                         # required to reach a non-public address
 //! host = "plc-7.plant.example"
 //! address = "10.20.0.7"
 //!
 //! [[credential]]
 //! host = "api.carrier.example"
 //! port = 8443
-//! kind = "bearer"                   # basic, bearer, apikey, certificate
-//! secret = "carrier.token"          # a file; its first line
+//! kind = "bearer"                   # basic, bearer, apikey or certificate
+//! secret = "carrier.token"          # a file whose first line is the secret
 //!
 //! [[ipfs]]
-//! url = "http://127.0.0.1:8080"     # a gateway or a local node; it needs a rule, and perhaps an alias, like everything else
+//! url = "http://127.0.0.1:8080"     # an IPFS gateway or local node; needs an allow rule and possibly an alias
 //! ```
 //!
-//! File names are relative to the configuration's folder.
+//! File paths are relative to the directory of the configuration file.
 use crate::{
     error::GatewayError,
     limits,
     target::{Scheme, Target, TargetHost},
-    telegram::{KeyFile, KeysText},
+    telegram::{KeyFile, RawKeyFile},
 };
 use serde::Deserialize;
 use std::{
@@ -40,20 +40,20 @@ use std::{
     time::Duration,
 };
 
-/// A gateway's configuration, checked. The default one allows nothing.
+/// A validated gateway configuration. The default configuration allows nothing.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
     pub(crate) attempt_timeout: Duration,
     pub(crate) authorities: Vec<Vec<u8>>,
     pub(crate) allow: Vec<AllowRule>,
     pub(crate) aliases: Vec<(TargetHost, IpAddr)>,
-    /// Each with the host and port that may see it.
+    /// The credentials, each with the host and port that it may be sent to.
     pub(crate) credentials: Vec<((TargetHost, u16), Credential)>,
     pub(crate) ipfs: Vec<Target>,
     pub(crate) keys: Vec<Arc<KeyFile>>,
 }
 
-/// What may be reached.
+/// An entry of the allow list.
 #[derive(Debug, Clone)]
 pub(crate) struct AllowRule {
     pub(crate) scheme: Scheme,
@@ -62,14 +62,14 @@ pub(crate) struct AllowRule {
     pub(crate) path: String,
 }
 
-/// A host, or all names below one.
+/// An exact host, or all subdomains of a domain.
 #[derive(Debug, Clone)]
 pub(crate) enum HostPattern {
     Exactly(TargetHost),
     Below(String),
 }
 
-/// What a gateway shows to a thing.
+/// A credential with which the gateway authenticates to a device or broker.
 #[derive(Debug, Clone)]
 pub(crate) enum Credential {
     Basic { user: String, password: Secret },
@@ -78,7 +78,7 @@ pub(crate) enum Credential {
     Certificate { pem: Secret },
 }
 
-/// Bytes that no log shows.
+/// A string that is redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(pub(crate) String);
 
@@ -90,25 +90,25 @@ impl fmt::Debug for Secret {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+struct RawConfig {
     #[serde(default)]
     ca: Vec<PathBuf>,
     attempt_ms: Option<u64>,
     #[serde(default)]
-    allow: Vec<AllowText>,
+    allow: Vec<RawAllowRule>,
     #[serde(default)]
-    alias: Vec<AliasText>,
+    alias: Vec<RawAlias>,
     #[serde(default)]
-    credential: Vec<CredentialText>,
+    credential: Vec<RawCredential>,
     #[serde(default)]
-    ipfs: Vec<IpfsText>,
+    ipfs: Vec<RawIpfsGateway>,
     #[serde(default)]
-    keys: Vec<KeysText>,
+    keys: Vec<RawKeyFile>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct AllowText {
+struct RawAllowRule {
     scheme: Scheme,
     host: String,
     port: Option<u16>,
@@ -117,14 +117,14 @@ struct AllowText {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct AliasText {
+struct RawAlias {
     host: String,
     address: IpAddr,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CredentialText {
+struct RawCredential {
     host: String,
     port: u16,
     kind: CredentialKind,
@@ -136,7 +136,7 @@ struct CredentialText {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct IpfsText {
+struct RawIpfsGateway {
     url: String,
 }
 
@@ -164,16 +164,18 @@ impl Default for GatewayConfig {
 }
 
 impl GatewayConfig {
-    /// Adds what an operator names by its address: `mqtt://localhost/plant`, and all below it. Whoever names an IP address, or
-    /// `localhost`, means it, though it is not of the public internet.
+    /// Allows a URL such as `mqtt://localhost/plant` and every path below it.
+    ///
+    /// If the host is an IP address or `localhost`, an alias is added too, so that it is reachable even if it is not
+    /// public.
     ///
     /// # Errors
-    /// [`GatewayError::Field`] if it is no address of a protocol that is spoken.
+    /// Returns [`GatewayError::Field`] if the URL is invalid or its scheme is not supported.
     pub fn allow_url(&mut self, url: &str) -> Result<(), GatewayError> {
         let target = Target::parse(&url.replace(' ', "%20"), None).map_err(|failure| GatewayError::Field {
             field: "allow".to_owned(),
             value: format!("{url} ({})", failure.reason),
-            problem: "an address of a protocol that is spoken: mqtt://localhost/plant",
+            problem: "expected a URL with a supported scheme, such as mqtt://localhost/plant",
         })?;
         let address = match &target.host {
             TargetHost::Address(address) => Some(*address),
@@ -189,15 +191,15 @@ impl GatewayConfig {
         Ok(())
     }
 
-    /// Reads and checks a configuration, and the files that it names.
+    /// Reads and validates a configuration file and the files that it refers to.
     ///
     /// # Errors
-    /// [`GatewayError`], naming the field.
+    /// Returns a [`GatewayError`] that names the invalid field.
     pub fn read(file: &Path) -> Result<Self, GatewayError> {
         let text = read(String::new(), file)?;
-        let parsed: File = toml::from_str(&text)
+        let parsed: RawConfig = toml::from_str(&text)
             .map_err(|error| GatewayError::Syntax { file: file.to_owned(), problem: error.to_string() })?;
-        let folder = file.parent().unwrap_or(Path::new("."));
+        let directory = file.parent().unwrap_or(Path::new("."));
         let lengths = [
             ("ca", parsed.ca.len()),
             ("allow", parsed.allow.len()),
@@ -206,15 +208,19 @@ impl GatewayConfig {
             ("keys", parsed.keys.len()),
         ];
         if let Some((field, length)) = lengths.into_iter().find(|(_, length)| *length > limits::CONFIGURED_MAX) {
-            return Err(wrong(field.to_owned(), length, "at most 1,024 of them"));
+            return Err(invalid_field(field.to_owned(), length, "at most 1,024 entries are allowed"));
         }
         if parsed.ipfs.len() > limits::IPFS_GATEWAYS_MAX {
-            return Err(wrong("ipfs".to_owned(), parsed.ipfs.len(), "at most 8 of them"));
+            return Err(invalid_field("ipfs".to_owned(), parsed.ipfs.len(), "at most 8 entries are allowed"));
         }
-        let longest = u64::try_from(limits::ATTEMPT_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
-        let attempt_ms = parsed.attempt_ms.unwrap_or(longest);
-        if !(1..=longest).contains(&attempt_ms) {
-            return Err(wrong("attempt_ms".to_owned(), attempt_ms, "1 to 10,000 milliseconds"));
+        let max_ms = u64::try_from(limits::ATTEMPT_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        let attempt_ms = parsed.attempt_ms.unwrap_or(max_ms);
+        if !(1..=max_ms).contains(&attempt_ms) {
+            return Err(invalid_field(
+                "attempt_ms".to_owned(),
+                attempt_ms,
+                "must be between 1 and 10,000 milliseconds",
+            ));
         }
         let enumerate = |field: &'static str| move |index: usize, part: &str| format!("{field}[{index}].{part}");
         Ok(Self {
@@ -223,7 +229,7 @@ impl GatewayConfig {
                 .ca
                 .iter()
                 .enumerate()
-                .map(|(i, file)| read(format!("ca[{i}]: "), &folder.join(file)).map(String::into_bytes))
+                .map(|(i, file)| read(format!("ca[{i}]: "), &directory.join(file)).map(String::into_bytes))
                 .collect::<Result<_, _>>()?,
             allow: parsed
                 .allow
@@ -241,13 +247,13 @@ impl GatewayConfig {
                 .credential
                 .into_iter()
                 .enumerate()
-                .map(|(i, credential)| credential.check(i, folder, &enumerate("credential")))
+                .map(|(i, credential)| credential.check(i, directory, &enumerate("credential")))
                 .collect::<Result<_, _>>()?,
             keys: parsed
                 .keys
                 .into_iter()
                 .enumerate()
-                .map(|(i, keys)| keys.check(i, folder).map(Arc::new))
+                .map(|(i, keys)| keys.check(i, directory).map(Arc::new))
                 .collect::<Result<_, _>>()?,
             ipfs: parsed
                 .ipfs
@@ -259,73 +265,73 @@ impl GatewayConfig {
     }
 }
 
-impl AllowText {
+impl RawAllowRule {
     fn check(self, index: usize, field: &impl Fn(usize, &str) -> String) -> Result<AllowRule, GatewayError> {
         let pattern = match self.host.strip_prefix("*.") {
             Some(parent) => match host(field(index, "host"), parent)? {
                 TargetHost::Name(name) if name.contains('.') => HostPattern::Below(name),
                 _ => {
-                    return Err(wrong(
+                    return Err(invalid_field(
                         field(index, "host"),
                         self.host,
-                        "*. stands before a name of two parts at least",
+                        "*. must be followed by a domain with at least two labels",
                     ));
                 }
             },
             None => HostPattern::Exactly(host(field(index, "host"), &self.host)?),
         };
         if !self.path.starts_with('/') {
-            return Err(wrong(field(index, "path"), self.path, "it must begin with /"));
+            return Err(invalid_field(field(index, "path"), self.path, "must start with /"));
         }
-        let rest = self.path.find("**").is_some_and(|place| place.saturating_add(2) != self.path.len());
+        let rest = self.path.find("**").is_some_and(|offset| offset.saturating_add(2) != self.path.len());
         if rest || self.path.contains('?') {
-            return Err(wrong(
+            return Err(invalid_field(
                 field(index, "path"),
                 self.path,
-                "** stands at the end only, and queries are not part of it",
+                "** is only allowed at the end, and a query is not allowed",
             ));
         }
         if self.port == Some(0) {
-            return Err(wrong(field(index, "port"), 0, "a port is 1 to 65535"));
+            return Err(invalid_field(field(index, "port"), 0, "must be between 1 and 65535"));
         }
         let port = self.port.unwrap_or(self.scheme.default_port());
-        // As addresses have it: names of topics may have spaces.
+        // Topic names may contain spaces, which are percent-encoded in target paths.
         Ok(AllowRule { scheme: self.scheme, host: pattern, port, path: self.path.replace(' ', "%20") })
     }
 }
 
-impl AliasText {
+impl RawAlias {
     fn check(self, index: usize, field: &impl Fn(usize, &str) -> String) -> Result<(TargetHost, IpAddr), GatewayError> {
-        let (of, address) = (host(field(index, "host"), &self.host)?, self.address.to_canonical());
-        // Clients connect to an address that is written out whatever else they are told.
-        if matches!(of, TargetHost::Address(written) if written != address) {
-            return Err(wrong(field(index, "address"), address, "an address can be an alias of itself only"));
+        let (alias_host, address) = (host(field(index, "host"), &self.host)?, self.address.to_canonical());
+        // Clients always connect to a literal IP address, so it cannot be mapped to another one.
+        if matches!(alias_host, TargetHost::Address(written) if written != address) {
+            return Err(invalid_field(field(index, "address"), address, "an IP address can only alias itself"));
         }
-        Ok((of, address))
+        Ok((alias_host, address))
     }
 }
 
-impl IpfsText {
+impl RawIpfsGateway {
     fn check(self, field: String) -> Result<Target, GatewayError> {
         let target = Target::parse(&self.url, None).ok();
         let target = target.filter(|target| matches!(target.scheme, Scheme::Http | Scheme::Https));
         target
             .filter(|target| target.query.is_none())
-            .ok_or_else(|| wrong(field, &self.url, "an address of http or https without a query"))
+            .ok_or_else(|| invalid_field(field, &self.url, "expected an http or https URL without a query"))
     }
 }
 
-impl CredentialText {
+impl RawCredential {
     fn check(
         self,
         index: usize,
-        folder: &Path,
+        directory: &Path,
         field: &impl Fn(usize, &str) -> String,
     ) -> Result<((TargetHost, u16), Credential), GatewayError> {
-        let place = |part: &str| field(index, part);
-        let of = (host(place("host"), &self.host)?, self.port);
+        let field_name = |part: &str| field(index, part);
+        let endpoint = (host(field_name("host"), &self.host)?, self.port);
         if self.port == 0 {
-            return Err(wrong(place("port"), 0, "a port is 1 to 65535"));
+            return Err(invalid_field(field_name("port"), 0, "must be between 1 and 65535"));
         }
         let given = [
             ("user", self.user.is_some(), self.kind == CredentialKind::Basic),
@@ -333,14 +339,19 @@ impl CredentialText {
             ("certificate", self.certificate.is_some(), self.kind == CredentialKind::Certificate),
             ("key", self.key.is_some(), self.kind == CredentialKind::Certificate),
         ];
-        for (part, is, should) in given {
-            if is != should {
-                let problem =
-                    if should { "missing for this kind of credential" } else { "not for this kind of credential" };
-                return Err(wrong(place(part), "", problem));
+        for (part, is_set, is_required) in given {
+            if is_set != is_required {
+                let problem = if is_required {
+                    "required for this credential kind"
+                } else {
+                    "not allowed for this credential kind"
+                };
+                return Err(invalid_field(field_name(part), "", problem));
             }
         }
-        let file = |part: &str, file: Option<PathBuf>| read(place(part) + ": ", &folder.join(file.unwrap_or_default()));
+        let file = |part: &str, file: Option<PathBuf>| {
+            read(field_name(part) + ": ", &directory.join(file.unwrap_or_default()))
+        };
         let line = |path: Option<PathBuf>| {
             file("secret", path).map(|text| Secret(text.lines().next().unwrap_or_default().to_owned()))
         };
@@ -355,22 +366,23 @@ impl CredentialText {
                 Credential::Certificate { pem: Secret(certificate + "\n" + &file("key", self.key)?) }
             }
         };
-        Ok((of, credential))
+        Ok((endpoint, credential))
     }
 }
 
 fn host(field: String, text: &str) -> Result<TargetHost, GatewayError> {
-    TargetHost::parse(text).ok_or_else(|| wrong(field, text, "it is neither a name nor an address (IPv6 in brackets)"))
+    TargetHost::parse(text)
+        .ok_or_else(|| invalid_field(field, text, "expected a host name or an IP address (IPv6 in brackets)"))
 }
 
-fn wrong(field: String, value: impl ToString, problem: &'static str) -> GatewayError {
+fn invalid_field(field: String, value: impl ToString, problem: &'static str) -> GatewayError {
     GatewayError::Field { field, value: value.to_string(), problem }
 }
 
-/// `field`: see [`GatewayError::File`].
+/// Reads a small text file. `field` is the error prefix described at [`GatewayError::File`].
 fn read(field: String, file: &Path) -> Result<String, GatewayError> {
     let error = |error| GatewayError::File { field: field.clone(), file: file.to_owned(), error };
-    let too_long = || std::io::Error::other("longer than 64 KiB");
+    let too_long = || std::io::Error::other("file exceeds 64 KiB");
     if fs::metadata(file).map_err(error)?.len() > limits::SECRET_FILE_BYTES_MAX {
         return Err(error(too_long()));
     }
@@ -382,15 +394,15 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<GatewayConfig, String> {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("token"), "s3cret\n").unwrap();
-        let file = folder.path().join("gateway.toml");
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("token"), "s3cret\n").unwrap();
+        let file = directory.path().join("gateway.toml");
         fs::write(&file, text).unwrap();
         GatewayConfig::read(&file).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn an_address_allows_itself_and_what_is_below_it() {
+    fn allow_url_covers_path_and_descendants() {
         let mut config = GatewayConfig::default();
         config.allow_url("mqtt://localhost/plant").unwrap();
         config.allow_url("amqp://10.0.0.7").unwrap();
@@ -399,11 +411,11 @@ mod tests {
         assert_eq!(rules, [(1883, "/plant"), (1883, "/plant/**"), (5672, "/**")]);
         assert_eq!(config.aliases.len(), 2);
         config.allow_url("https://things.example/").unwrap();
-        assert_eq!(config.aliases.len(), 2, "a public name is resolved like any other");
+        assert_eq!(config.aliases.len(), 2, "a public host name needs no alias");
     }
 
     #[test]
-    fn a_configuration_is_read_and_secrets_are_not_shown() {
+    fn parses_config_and_redacts_secrets() {
         let config = parse(
             r#"
             [[allow]]
@@ -424,14 +436,14 @@ mod tests {
         .unwrap();
         assert_eq!(config.allow[0].port, 443);
         assert_eq!(config.attempt_timeout, limits::ATTEMPT_TIMEOUT);
-        let shown = format!("{config:?}");
-        assert!(!shown.contains("s3cret"), "{shown}");
-        let Credential::Basic { user, password } = &config.credentials[0].1 else { panic!("{shown}") };
+        let debug = format!("{config:?}");
+        assert!(!debug.contains("s3cret"), "{debug}");
+        let Credential::Basic { user, password } = &config.credentials[0].1 else { panic!("{debug}") };
         assert_eq!((user.as_str(), password.0.as_str()), ("pervade", "s3cret"));
     }
 
     #[test]
-    fn mistakes_are_refused_with_the_field() {
+    fn errors_name_the_invalid_field() {
         for (text, field) in [
             ("allowed = 1", "allowed"),
             ("[[allow]]\nscheme = 'ftp'\nhost = 'a.b'\npath = '/'", "ftp"),

@@ -1,35 +1,35 @@
-//! What can go wrong between a request on the chain and a thing.
+//! Error types: failures of device requests, and errors of the gateway itself.
 use std::path::PathBuf;
 
-/// Why a thing gave no result: the codes of the protocol that the chain and contracts see.
+/// The reason why a request produced no result. These codes are part of the protocol and are visible to contracts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u16)]
 pub enum FailureCode {
-    /// No answer within the attempt's time.
+    /// The device did not respond within the attempt timeout.
     Timeout = 1,
-    /// No connection, or no name.
+    /// The connection or the DNS lookup failed.
     Unreachable = 2,
-    /// The thing, or what stands before it, said no.
-    RefusedByThing = 3,
-    /// Description, input or answer is not what it should be.
+    /// The device, or a broker or proxy in front of it, rejected the request.
+    RejectedByThing = 3,
+    /// The Thing Description, the input or the response is invalid.
     Malformed = 4,
-    /// The answer is larger than allowed.
+    /// The response exceeds the size limit.
     TooLarge = 5,
-    /// This gateway's operator does not allow it.
+    /// The operator's policy does not allow the request.
     NotAllowed = 7,
-    /// No form that this gateway speaks.
+    /// The gateway supports none of the affordance's forms.
     UnsupportedForm = 9,
 }
 
-/// A failed attempt.
+/// The error of a failed attempt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason} (code {})", *code as u16)]
 pub struct Failure {
-    /// What the chain is told.
+    /// The code that is reported on chain.
     pub code: FailureCode,
-    /// What the operator is told. Holds no secret.
+    /// A description for the operator. It never contains secrets.
     pub reason: String,
-    /// Whether trying again may help.
+    /// Whether a retry may succeed.
     pub transient: bool,
 }
 
@@ -56,79 +56,80 @@ impl Failure {
     }
 
     pub(crate) fn timeout() -> Self {
-        Self::new(FailureCode::Timeout, "no answer in time")
+        Self::new(FailureCode::Timeout, "timed out waiting for a response")
     }
 
-    pub(crate) fn refused(reason: impl Into<String>) -> Self {
-        Self::new(FailureCode::RefusedByThing, reason)
+    pub(crate) fn rejected(reason: impl Into<String>) -> Self {
+        Self::new(FailureCode::RejectedByThing, reason)
     }
 
-    pub(crate) fn refused_by_broker(reason: &str) -> Self {
-        Self::refused(format!("the broker refuses: {reason}"))
+    pub(crate) fn rejected_by_broker(reason: &str) -> Self {
+        Self::rejected(format!("broker rejected the request: {reason}"))
     }
 
     pub(crate) fn too_large() -> Self {
-        Self::too_large_for(crate::limits::ANSWER_BYTES_MAX)
+        Self::too_large_for(crate::limits::RESPONSE_BYTES_MAX)
     }
 
     pub(crate) fn too_large_for(bytes_max: usize) -> Self {
-        Self::new(FailureCode::TooLarge, format!("what came has more than {bytes_max} bytes"))
+        Self::new(FailureCode::TooLarge, format!("received data exceeds {bytes_max} bytes"))
     }
 }
 
-/// The gateway's configuration cannot be used.
+/// An error in the gateway's configuration or in its communication with the node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GatewayError {
-    /// A file cannot be read.
+    /// A file could not be read.
     #[error("{field}{}: {error}", file.display())]
     File {
-        /// The field that names it, with a colon: `credential[0].secret: `; empty for the configuration itself.
+        /// The field that names the file, as a prefix such as `credential[0].secret: `. It is empty for the
+        /// configuration file itself.
         field: String,
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// What the operating system says.
+        /// The underlying I/O error.
         error: std::io::Error,
     },
-    /// The configuration is not TOML, or has a field that is wrong or unknown.
+    /// The configuration is not valid TOML, or has an unknown or mistyped field.
     #[error("{}: {problem}", file.display())]
     Syntax {
-        /// The file.
+        /// The path of the configuration file.
         file: PathBuf,
-        /// Line, column and field.
+        /// The parser's message, including the line, column and field.
         problem: String,
     },
-    /// A node does not answer as it should.
+    /// The node is unreachable or returned an invalid response.
     #[error("{method}: {reason}")]
     Node {
-        /// What was asked.
+        /// The JSON-RPC method that was called.
         method: &'static str,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// A node answers with an error.
+    /// The node returned a JSON-RPC error.
     #[error("{method}: {message} ({code})")]
-    Refused {
-        /// What was asked.
+    Rpc {
+        /// The JSON-RPC method that was called.
         method: &'static str,
-        /// The error's code.
+        /// The JSON-RPC error code.
         code: i64,
-        /// Its message.
+        /// The JSON-RPC error message.
         message: String,
     },
-    /// A field has a value that cannot be used.
+    /// A configuration field has an invalid value.
     #[error("{field}: {value}: {problem}")]
     Field {
-        /// The field, with its place: `allow[2].path`.
+        /// The path of the field, such as `allow[2].path`.
         field: String,
-        /// Its value; never a secret.
+        /// The invalid value. It is never a secret.
         value: String,
-        /// What is wrong with it.
+        /// A description of the problem.
         problem: &'static str,
     },
 }
 
-/// The innermost cause, which says most.
+/// Returns the root cause of an error, which is usually the most specific one.
 pub(crate) fn innermost(error: &dyn std::error::Error) -> &dyn std::error::Error {
     let mut cause = error;
     while let Some(inner) = cause.source() {

@@ -1,4 +1,4 @@
-//! What all bindings are given, and what they give back.
+//! The request, response and context types that all bindings share.
 use crate::{
     policy::Policy,
     thing::{Form, Operation},
@@ -8,33 +8,35 @@ use alloy_primitives::hex;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-/// Name of the member that carries the idempotency key in a JSON object.
+/// The name of the JSON member that carries the idempotency key.
 const KEY_MEMBER: &str = "idempotencyKey";
 
-/// What came back from a thing.
+/// A device's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Response {
-    /// Its media type, if the protocol says one.
+    /// The media type, if the protocol provides one.
     pub content_type: Option<String>,
-    /// Its bytes, at most [`crate::limits::ANSWER_BYTES_MAX`].
+    /// The payload, at most [`crate::limits::RESPONSE_BYTES_MAX`] bytes.
     pub body: Bytes,
-    /// A broker has kept it since the thing said so, at any time before.
+    /// Whether this is a retained message, which the device may have published at any earlier time.
     pub is_retained: bool,
 }
 
-/// One operation over one form, ready to be sent.
+/// An operation with its selected form, ready to be sent.
 #[derive(Debug, Clone)]
 pub(crate) struct Exchange {
     pub(crate) operation: Operation,
     pub(crate) form: Form,
     pub(crate) body: Option<Vec<u8>>,
-    /// Names the command, the same in every attempt.
+    /// The idempotency key, which is the same in every attempt.
     pub(crate) key: [u8; 32],
 }
 
 impl Exchange {
-    /// A command's body where the protocol has no place for an idempotency key: a JSON object gets a member more, an action
-    /// without input becomes one. Other bodies cannot carry the key.
+    /// Returns the body with the idempotency key embedded, for protocols that have no header for the key.
+    ///
+    /// A JSON object gains a member, and an action without input becomes an object that contains only the key. Other
+    /// bodies are returned unchanged.
     pub(crate) fn body_with_key(&self) -> Option<Vec<u8>> {
         let json = self.form.content_type.contains("json");
         let members = match &self.body {
@@ -52,21 +54,21 @@ impl Exchange {
         }
     }
 
-    /// Whether an answer in JSON names this exchange.
-    pub(crate) fn is_named_in(&self, answer: &[u8]) -> bool {
-        let answer = serde_json::from_slice::<Map<String, Value>>(answer).ok();
-        let named = answer.and_then(|members| members.get(KEY_MEMBER).and_then(Value::as_str).map(str::to_owned));
-        named.is_some_and(|named| named.eq_ignore_ascii_case(&self.key_text()))
+    /// Returns whether a JSON response contains this exchange's idempotency key.
+    pub(crate) fn has_matching_key(&self, response: &[u8]) -> bool {
+        let response = serde_json::from_slice::<Map<String, Value>>(response).ok();
+        let key = response.and_then(|members| members.get(KEY_MEMBER).and_then(Value::as_str).map(str::to_owned));
+        key.is_some_and(|key| key.eq_ignore_ascii_case(&self.key_text()))
     }
 
-    /// The idempotency key, hexadecimal.
+    /// Returns the idempotency key in hexadecimal.
     pub(crate) fn key_text(&self) -> String {
         hex::encode(self.key)
     }
 }
 
-/// What every binding needs to reach a thing.
-pub(crate) struct Reach {
+/// The policy and TLS settings that every binding needs to connect to a device.
+pub(crate) struct BindingContext {
     pub(crate) policy: Policy,
     pub(crate) tls: Tls,
 }
@@ -81,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_travels_in_json_objects_and_in_actions_without_input() {
+    fn embeds_key_in_json_objects_and_actions_without_input() {
         let key = "07".repeat(32);
         let with = |operation, kind, body| {
             exchange(operation, kind, body).body_with_key().map(|body| String::from_utf8(body).unwrap())
@@ -97,7 +99,7 @@ mod tests {
         assert_eq!(invoke("text/plain", None), None);
         assert_eq!(with(Operation::ReadProperty, "application/json", None), None);
         let exchange = exchange(Operation::InvokeAction, "application/json", None);
-        assert!(exchange.is_named_in(format!(r#"{{"idempotencyKey":"{key}","ok":true}}"#).as_bytes()));
-        assert!(!exchange.is_named_in(br#"{"idempotencyKey":"08"}"#) && !exchange.is_named_in(b"1"));
+        assert!(exchange.has_matching_key(format!(r#"{{"idempotencyKey":"{key}","ok":true}}"#).as_bytes()));
+        assert!(!exchange.has_matching_key(br#"{"idempotencyKey":"08"}"#) && !exchange.has_matching_key(b"1"));
     }
 }

@@ -1,8 +1,9 @@
-//! [`TopicFilter`]: the topics of a fleet, `application/+/device/{{EUI}}/event/up`, or the one topic of a single thing.
+//! MQTT topic filters with placeholders, such as a fleet's `application/+/device/{{EUI}}/event/up`. The topic of a
+//! single thing is a filter without wildcards.
 use crate::error::Failure;
 use pervade_contracts::fleet::split_placeholder;
 
-/// Names of placeholders, and what a topic has in their places.
+/// Placeholder names and the values that they have in a topic.
 pub type Variables = Vec<(String, String)>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,17 +13,19 @@ enum Level {
     Variable { before: String, name: String, after: String },
 }
 
-/// MQTT topics whose levels may be `+`, or hold one placeholder.
+/// An MQTT topic filter in which each level is a literal, `+`, or text with one placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TopicFilter(Vec<Level>);
 
 impl TopicFilter {
+    /// Parses a topic filter.
+    ///
     /// # Errors
-    /// Malformed if a level has two placeholders: nobody could tell where one ends.
+    /// Returns a `Malformed` failure if a level has two placeholders, because their boundary would be ambiguous.
     pub(crate) fn parse(topic: &str) -> Result<Self, Failure> {
         let level = |text: &str| match split_placeholder(text) {
             Some((.., after)) if split_placeholder(after).is_some() => {
-                Err(Failure::malformed(format!("{text}: a level of a topic may have one placeholder only")))
+                Err(Failure::malformed(format!("{text}: a topic level may contain only one placeholder")))
             }
             Some((before, name, after)) => {
                 Ok(Level::Variable { before: before.into(), name: name.into(), after: after.into() })
@@ -33,7 +36,7 @@ impl TopicFilter {
         topic.split('/').map(level).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Its levels; `None` for those that stand for many.
+    /// Returns the levels of the filter, with `None` for wildcards and placeholders.
     pub(crate) fn levels(&self) -> impl Iterator<Item = Option<&str>> {
         self.0.iter().map(|level| match level {
             Level::Exactly(text) => Some(text.as_str()),
@@ -41,16 +44,16 @@ impl TopicFilter {
         })
     }
 
-    /// What a topic has for the placeholders; `None`: it is none of these topics.
-    pub(crate) fn read(&self, topic: &str) -> Option<Variables> {
+    /// Matches a topic against the filter. Returns the placeholder values, or `None` if the topic does not match.
+    pub(crate) fn captures(&self, topic: &str) -> Option<Variables> {
         let (mut texts, mut variables) = (topic.split('/'), Variables::new());
         for level in &self.0 {
             let text = texts.next()?;
             match level {
-                Level::Exactly(wanted) if wanted == text => {}
-                // RabbitMQ gives every dot back as a slash.
-                Level::Exactly(wanted) => {
-                    let mut parts = wanted.split('.');
+                Level::Exactly(literal) if literal == text => {}
+                // RabbitMQ replaces every dot in a topic with a slash.
+                Level::Exactly(literal) => {
+                    let mut parts = literal.split('.');
                     if parts.next() != Some(text) || !parts.all(|part| texts.next() == Some(part)) {
                         return None;
                     }
@@ -75,16 +78,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_gives_the_values_of_its_placeholders() {
+    fn extracts_placeholder_values_from_topic() {
         let filter = TopicFilter::parse("v1.0/+/shelly-{{MAC}}/{{MAC}}/up").unwrap();
         assert_eq!(filter.levels().collect::<Vec<_>>(), [Some("v1.0"), None, None, None, Some("up")]);
         for topic in ["v1.0/a/shelly-07/07/up", "v1/0/a/shelly-07/07/up"] {
-            assert_eq!(filter.read(topic), Some(vec![("MAC".into(), "07".into())]));
+            assert_eq!(filter.captures(topic), Some(vec![("MAC".into(), "07".into())]));
         }
         for other in
             ["v1.0/a/plug-07/07/up", "v1.0/a/shelly-07/08/up", "v1.0/a/shelly-07/07", "v1.0/a/shelly-07/07/up/x"]
         {
-            assert_eq!(filter.read(other), None, "{other}");
+            assert_eq!(filter.captures(other), None, "{other}");
         }
         assert!(TopicFilter::parse("a/{{A}}-{{B}}").is_err());
     }

@@ -1,53 +1,53 @@
-//! Content by its identifier, from gateways that nobody needs to trust (the trustless HTTP gateway specification of IPFS).
+//! Fetches and verifies content from IPFS, following the Trustless Gateway specification.
 //!
 //! ```text
-//!  identifier ──► /ipfs/ID?format=car   one archive with the blocks on the way ──┐
-//!       │                                                                        ├─► each block hashed ──► file read ──► content
-//!       └───────► /ipfs/ID?format=raw   a block, one after the other ────────────┘
+//!  CID ──► /ipfs/CID?format=car   one archive with the needed blocks ──┐
+//!   │                                                                  ├─► verify hashes ──► read file ──► content
+//!   └────► /ipfs/CID?format=raw   one block per request ───────────────┘
 //! ```
 //!
-//! A gateway may leave blocks out, add others or cut off: what is missing is asked for by itself, what does not hash to its name
-//! ends the talk with that gateway, and the next one is asked.
+//! An IPFS gateway may omit blocks, add unrelated ones or truncate the archive. Missing blocks are requested
+//! individually. If a block does not match its hash, the next gateway is tried.
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Exchange, Reach},
+    exchange::{BindingContext, Exchange},
     http, limits,
     target::Target,
     thing::{Form, Operation, Security},
 };
 use bytes::Bytes;
-use pervade_evidence::{CarReader, ContentId, EvidenceError, Tally, read_file};
+use pervade_attestation::{AttestationError, CarReader, ContentId, CountingMeter, read_file};
 use std::collections::BTreeMap;
 
-/// Bytes of a file, and the blocks that prove them.
+/// A byte range of a file, with the blocks that prove it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Content {
-    /// The bytes.
+pub struct IpfsContent {
+    /// The requested bytes.
     pub data: Vec<u8>,
-    /// The blocks on the way to them, in depth-first order, as `verifyContent` of the Contract Database takes them: at most
-    /// [`limits::CONTENT_BYTES_MAX`] in all.
+    /// The blocks that were traversed, in the depth-first order that the Contract Database's `verifyContent` expects.
+    /// Their total size is at most [`limits::CONTENT_BYTES_MAX`].
     pub blocks: Vec<Bytes>,
 }
 
-/// Which bytes of which file.
-pub(crate) struct Wanted {
+/// A byte range of a file on IPFS.
+pub(crate) struct ContentRequest {
     id: ContentId,
     offset: u64,
-    /// 0: to the end.
+    /// The number of bytes, or 0 to read to the end of the file.
     length: u64,
 }
 
-impl Wanted {
-    /// Reads an identifier in binary or text.
+impl ContentRequest {
+    /// Creates a range from a CID in binary or text form.
     ///
     /// # Errors
-    /// Malformed.
+    /// Returns a `Malformed` failure if the CID is invalid.
     pub(crate) fn parse(id: &[u8], offset: u64, length: u64) -> Result<Self, Failure> {
         let id = ContentId::parse(id).map_err(|error| Failure::malformed(error.to_string()))?;
         Ok(Self { id, offset, length })
     }
 
-    /// The form of a query for an archive (IPIP-402).
+    /// Returns the query string that requests the range as a CAR archive (IPIP-402).
     fn archive_query(&self) -> String {
         let end = match self.length {
             0 => "*".to_owned(),
@@ -57,14 +57,14 @@ impl Wanted {
     }
 }
 
-/// Fetches content from the first of the operator's gateways that has it.
+/// Fetches content from the first configured IPFS gateway that can serve it.
 ///
 /// # Errors
-/// [`Failure`] of the last gateway; not allowed if none is configured.
-pub(crate) async fn fetch(reach: &Reach, wanted: &Wanted) -> Result<Content, Failure> {
-    let mut last = Failure::not_allowed("no gateway of IPFS is configured");
-    for gateway in &reach.policy.config().ipfs {
-        match fetch_from(reach, gateway, wanted).await {
+/// Returns the [`Failure`] of the last gateway, or a `NotAllowed` failure if none is configured.
+pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> Result<IpfsContent, Failure> {
+    let mut last = Failure::not_allowed("no IPFS gateway is configured; add an [[ipfs]] section");
+    for gateway in &context.policy.config().ipfs {
+        match fetch_from(context, gateway, range).await {
             Ok(content) => return Ok(content),
             Err(failure) => last = failure,
         }
@@ -72,63 +72,68 @@ pub(crate) async fn fetch(reach: &Reach, wanted: &Wanted) -> Result<Content, Fai
     Err(last)
 }
 
-async fn fetch_from(reach: &Reach, gateway: &Target, wanted: &Wanted) -> Result<Content, Failure> {
-    let mut blocks = Blocks::default();
-    match get(reach, gateway, &wanted.id, &wanted.archive_query()).await {
+async fn fetch_from(
+    context: &BindingContext,
+    gateway: &Target,
+    range: &ContentRequest,
+) -> Result<IpfsContent, Failure> {
+    let mut blocks = VerifiedBlocks::default();
+    match get(context, gateway, &range.id, &range.archive_query()).await {
         Ok(archive) => blocks.add_archive(&archive)?,
-        // Not every gateway has archives, and not every archive is small.
-        Err(failure) if matches!(failure.code, FailureCode::RefusedByThing | FailureCode::TooLarge) => {}
+        // The gateway may not support archives, or the archive may be too large. Fall back to single blocks.
+        Err(failure) if matches!(failure.code, FailureCode::RejectedByThing | FailureCode::TooLarge) => {}
         Err(failure) => return Err(failure),
     }
     loop {
-        match blocks.read(wanted)? {
-            Step::Done(content) => return Ok(content),
-            Step::Missing(id) => {
-                let block = get(reach, gateway, &id, "format=raw").await?;
+        match blocks.read(range)? {
+            ReadProgress::Done(content) => return Ok(content),
+            ReadProgress::Missing(id) => {
+                let block = get(context, gateway, &id, "format=raw").await?;
                 blocks.add(id, block)?;
             }
         }
     }
 }
 
-/// One request to a gateway, judged like every other.
-async fn get(reach: &Reach, gateway: &Target, id: &ContentId, query: &str) -> Result<Bytes, Failure> {
+/// Sends one request to an IPFS gateway, subject to the same policy as any other request.
+async fn get(context: &BindingContext, gateway: &Target, id: &ContentId, query: &str) -> Result<Bytes, Failure> {
     let mut target = gateway.clone();
     target.path = format!("{}/ipfs/{id}", gateway.path.trim_end_matches('/'));
     target.query = Some(query.to_owned());
-    let admitted = reach.policy.admit(target).await?;
-    let form = Form { security: vec![Security::Nothing], ..Form::default() };
+    let admitted = context.policy.admit(target).await?;
+    let form = Form { security: vec![Security::NoSec], ..Form::default() };
     let exchange = Exchange { operation: Operation::ReadProperty, form, body: None, key: [0; 32] };
-    Ok(http::perform(reach, &admitted, &exchange).await?.body)
+    Ok(http::perform(context, &admitted, &exchange).await?.body)
 }
 
-/// Blocks that hash to their names.
+/// The blocks that have been verified against their CIDs.
 #[derive(Default)]
-struct Blocks {
+struct VerifiedBlocks {
     known: BTreeMap<ContentId, Bytes>,
     fetched_bytes: usize,
 }
 
-/// How far reading came.
-enum Step {
-    Done(Content),
+/// The result of trying to read a file from the available blocks.
+enum ReadProgress {
+    Done(IpfsContent),
     Missing(ContentId),
 }
 
-impl Blocks {
-    /// Takes the blocks of an archive; those of other kinds are of no use here.
+impl VerifiedBlocks {
+    /// Adds the blocks of a CAR archive, skipping blocks of unsupported types.
     fn add_archive(&mut self, archive: &Bytes) -> Result<(), Failure> {
-        let wrong = |error: EvidenceError| Failure::malformed(format!("the gateway's archive: {error}"));
-        let mut meter = Tally::default();
-        // Some gateways answer whatever they are asked with a page of their own.
+        let malformed =
+            |error: AttestationError| Failure::malformed(format!("invalid archive from IPFS gateway: {error}"));
+        let mut meter = CountingMeter::default();
+        // Some gateways respond to every request with their own web page.
         let Ok(mut reader) = CarReader::new(archive, &mut meter) else { return Ok(()) };
-        // What is cut off at the end is asked for block by block.
+        // If the archive is truncated, the remaining blocks are requested individually.
         while let Ok(Some(block)) = reader.next_block() {
             match block.check(&mut meter) {
                 Ok(id) => {
                     self.known.insert(id, archive.slice_ref(block.bytes));
                 }
-                Err(error @ EvidenceError::BlockMismatch) => return Err(wrong(error)),
+                Err(error @ AttestationError::BlockMismatch) => return Err(malformed(error)),
                 Err(_) => {}
             }
         }
@@ -140,18 +145,19 @@ impl Blocks {
         if self.fetched_bytes > limits::CONTENT_BYTES_MAX {
             return Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX));
         }
-        let wrong = |error: EvidenceError| Failure::malformed(format!("the gateway's block {id}: {error}"));
-        id.check(&block, &mut Tally::default()).map_err(wrong)?;
+        let malformed =
+            |error: AttestationError| Failure::malformed(format!("invalid block {id} from IPFS gateway: {error}"));
+        id.check(&block, &mut CountingMeter::default()).map_err(malformed)?;
         self.known.insert(id, block);
         Ok(())
     }
 
-    /// Reads the file as far as its blocks are known.
-    fn read(&self, wanted: &Wanted) -> Result<Step, Failure> {
-        let (mut way, mut missing) = (Vec::new(), None);
+    /// Reads the range, or returns the CID of the first missing block.
+    fn read(&self, range: &ContentRequest) -> Result<ReadProgress, Failure> {
+        let (mut traversed, mut missing) = (Vec::new(), None);
         let mut source = |id: &ContentId| match self.known.get(id) {
             Some(block) => {
-                way.push(block.clone());
+                traversed.push(block.clone());
                 Some(&block[..])
             }
             None => {
@@ -159,17 +165,17 @@ impl Blocks {
                 None
             }
         };
-        let read = read_file(&wanted.id, wanted.offset, wanted.length, &mut source, &mut Tally::default());
+        let read = read_file(&range.id, range.offset, range.length, &mut source, &mut CountingMeter::default());
         match (read, missing) {
-            (Err(EvidenceError::BlockMissing), Some(id)) => Ok(Step::Missing(id)),
-            (Err(EvidenceError::Limit { .. }), _) => Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX)),
-            (Err(error), _) => Err(Failure::malformed(format!("{}: {error}", wanted.id))),
+            (Err(AttestationError::BlockMissing), Some(id)) => Ok(ReadProgress::Missing(id)),
+            (Err(AttestationError::Limit { .. }), _) => Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX)),
+            (Err(error), _) => Err(Failure::malformed(format!("{}: {error}", range.id))),
             (Ok(data), _) => {
-                let bytes: usize = way.iter().map(Bytes::len).sum();
+                let bytes: usize = traversed.iter().map(Bytes::len).sum();
                 if bytes > limits::CONTENT_BYTES_MAX {
                     return Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX));
                 }
-                Ok(Step::Done(Content { data, blocks: way }))
+                Ok(ReadProgress::Done(IpfsContent { data, blocks: traversed }))
             }
         }
     }

@@ -1,23 +1,29 @@
-//! The chain's hands: from the forms of a Thing Description to requests over HTTP(S), CoAP, MQTT(S) and AMQP(S), and from what
-//! things say by themselves to a stream of messages.
+//! The Pervade gateway, which executes on-chain requests against devices and forwards their messages to the chain.
+//!
+//! The crate has two layers. [`Bindings`] turns the forms of a Thing Description into single requests and subscriptions
+//! over HTTP(S), CoAP, MQTT(S) and AMQP(S). [`service`] builds on it to track open requests, retry them, sign and
+//! aggregate responses, and send transactions.
 //!
 //! ```text
-//!  description ──► forms of the operation ──┐                                              ┌─► answer of one attempt
-//!  input ──► variables, data ───────────────┴─► address ──► policy ──► admitted ──► binding ┴─► messages, each with a receipt
-//!                                                             ▲
-//!                                       the operator's file: allow list, aliases, credentials
+//!  description ──► forms ─────┐                                     ┌─► response of one attempt
+//!  input ──► variables, data ─┴─► target ──► policy ──► binding ────┴─► messages, each with an ack handle
+//!                                              ▲
+//!                          configuration: allow list, aliases, credentials
 //! ```
 //!
-//! What holds:
-//! - No socket is opened to what the operator's list does not allow, nor to an address that is not of the public internet
-//!   unless an alias names it. Names are resolved once and the address pinned; redirects are not followed.
-//! - Credentials come from the operator's files only, go to the host and port that they are configured for only, and are in no log.
-//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`], and its answer has at most [`limits::ANSWER_BYTES_MAX`], counted while
-//!   it arrives.
-//! - A message of a thing is acknowledged to its broker only when somebody has vouched for it ([`Receipt::accept`]).
-//! - Nothing that a description, an input or a thing says makes this crate panic.
+//! # Invariants
+//! - Sockets are only opened to targets on the operator's allow list. A non-public address also needs an alias. Each
+//!   host name is resolved once per connection and the address is pinned. Redirects are not followed.
+//! - Credentials come only from the operator's files, are sent only to their configured host and port, and are never
+//!   logged.
+//! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`]. Its response is limited to [`limits::RESPONSE_BYTES_MAX`],
+//!   which is enforced while it is being received.
+//! - A deliverable message is acknowledged to its broker only after the subscriber calls [`AckHandle::accept`].
+//! - No description, input or device data can cause a panic.
 //!
-//! A binding makes one attempt. Which requests are open, signing, agreement between gateways and trying again: [`service`].
+//! # Non-goals
+//! The gateway is not a broker and stores nothing on disk. It relies on brokers to queue messages and on the chain to
+//! record open requests.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing))]
@@ -43,16 +49,16 @@ mod telegram;
 mod template;
 mod thing;
 mod tls;
-mod wire;
+mod transport;
 
 pub use bindings::Bindings;
 pub use config::GatewayConfig;
 pub use error::{Failure, FailureCode, GatewayError};
 pub use exchange::Response;
 pub use filter::Variables;
-pub use ipfs::Content;
+pub use ipfs::IpfsContent;
 pub use policy::{Resolve, SystemResolver};
-pub use subscription::{Delivery, Message, Receipt, Subscription};
+pub use subscription::{AckHandle, Delivery, InboundMessage, Subscription};
 pub use target::Scheme;
 pub use telegram::CIPHER_TERM;
-pub use thing::{Input, MAPPING_TERM, Operation, Origin, Thing};
+pub use thing::{DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};

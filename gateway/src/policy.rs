@@ -1,12 +1,11 @@
-//! What a gateway reaches: the operator's list, and addresses of the public internet unless an alias says otherwise.
+//! The egress policy. A target must be on the allow list and must have a public address or an alias.
 //!
 //! ```text
-//! form's address ──► target ──► on the list? ──► alias? ── yes ──► its address ─────────────────────────────► admitted
-//!                                                   └ no ──► name resolved once ──► every address public? ──► (first)
+//! form URL ──► target ──► on allow list? ──► alias? ── yes ──► aliased address ──────────────────► admitted
+//!                                              └ no ──► resolve once ──► all addresses public? ──► admitted (first)
 //! ```
 //!
-//! Sockets are opened to what is [`Admitted`] and to nothing else: the bindings have no other way to an address, follow no
-//! redirects, and resolve no names.
+//! Bindings can only open sockets to an [`Admitted`] target. They never resolve host names or follow redirects.
 use crate::{
     config::{Credential, GatewayConfig, HostPattern},
     error::Failure,
@@ -20,17 +19,17 @@ use std::{
     pin::Pin,
 };
 
-/// The user beside a bearer token: brokers that take tokens take them as the password, and look at nothing else. It is not
-/// empty, since MQTT 3.1.1 has no password without a user.
+/// The user name sent with a bearer token. Brokers that support tokens read them from the password and ignore the user
+/// name, but MQTT 3.1.1 does not allow a password without one.
 const TOKEN_USER: &str = "bearer";
 
-/// Finds the addresses of a name.
+/// A DNS resolver.
 pub trait Resolve: Send + Sync {
-    /// The addresses of `name`, at once or later.
+    /// Resolves `name` to its IP addresses.
     fn resolve(&self, name: String) -> Pin<Box<dyn Future<Output = std::io::Result<Vec<IpAddr>>> + Send + '_>>;
 }
 
-/// Resolution by the operating system.
+/// The operating system's DNS resolver.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemResolver;
 
@@ -43,7 +42,7 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// A target that may be reached, at one address. Made by [`Policy::admit`] only.
+/// A target that passed the policy, pinned to one address. Only [`Policy::admit`] creates it.
 #[derive(Debug, Clone)]
 pub(crate) struct Admitted {
     target: Target,
@@ -55,13 +54,13 @@ impl Admitted {
         &self.target
     }
 
-    /// The one address to connect to.
+    /// Returns the pinned address to connect to.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 }
 
-/// The operator's word over targets.
+/// The operator's rules for outgoing connections and credentials.
 pub(crate) struct Policy {
     config: GatewayConfig,
     resolver: Box<dyn Resolve>,
@@ -72,95 +71,104 @@ impl Policy {
         Self { config, resolver }
     }
 
-    /// Decides over a target and settles its address, before any socket is opened.
+    /// Checks a target against the policy and pins its address.
     ///
     /// # Errors
-    /// Not allowed; unreachable if the name has no address.
+    /// Returns a `NotAllowed` failure if the policy denies the target, or `Unreachable` if its host does not resolve.
     pub(crate) async fn admit(&self, target: Target) -> Result<Admitted, Failure> {
-        self.list(&target)?;
+        self.check_allow_list(&target)?;
         let alias = self.config.aliases.iter().find(|(host, _)| *host == target.host);
         let address = match (alias, &target.host) {
             (Some((_, address)), _) => *address,
-            (None, TargetHost::Address(address)) => public(&target, &[*address])?,
+            (None, TargetHost::Address(address)) => first_public_address(&target, &[*address])?,
             (None, TargetHost::Name(name)) => {
                 let found = self.resolver.resolve(name.clone()).await;
                 let found = found.map_err(|error| Failure::unreachable(format!("{name}: {error}")))?;
-                public(&target, &found)?
+                first_public_address(&target, &found)?
             }
         };
         Ok(Admitted { address: SocketAddr::new(address, target.port), target })
     }
 
-    /// Decides whether a target is on the operator's list.
+    /// Checks that a target is on the allow list.
     ///
     /// # Errors
-    /// Not allowed.
-    pub(crate) fn list(&self, target: &Target) -> Result<(), Failure> {
+    /// Returns a `NotAllowed` failure if no rule matches.
+    pub(crate) fn check_allow_list(&self, target: &Target) -> Result<(), Failure> {
         let is_listed = self.config.allow.iter().any(|rule| {
             let host = match (&rule.host, &target.host) {
                 (HostPattern::Exactly(host), other) => host == other,
-                (HostPattern::Below(parent), TargetHost::Name(name)) => {
-                    name.strip_suffix(parent.as_str()).is_some_and(|below| below.len() > 1 && below.ends_with('.'))
-                }
+                (HostPattern::Below(parent), TargetHost::Name(name)) => name
+                    .strip_suffix(parent.as_str())
+                    .is_some_and(|subdomain| subdomain.len() > 1 && subdomain.ends_with('.')),
                 (HostPattern::Below(_), TargetHost::Address(_)) => false,
             };
             host && rule.scheme == target.scheme && rule.port == target.port && path_matches(&rule.path, &target.path)
         });
-        if is_listed { Ok(()) } else { Err(Failure::not_allowed(format!("{target} is on no allow list"))) }
+        if is_listed { Ok(()) } else { Err(Failure::not_allowed(format!("{target} is not on the allow list"))) }
     }
 
-    /// Whether there is what a form wants to be shown.
+    /// Checks that the credentials for a form's security schemes are configured.
     ///
     /// # Errors
-    /// Not allowed if no such credential is configured; unsupported for schemes that are not spoken.
-    pub(crate) fn can_show(&self, target: &Target, security: &[Security]) -> Result<(), Failure> {
+    /// Returns a `NotAllowed` failure if a credential is missing, or `UnsupportedForm` for an unsupported scheme.
+    pub(crate) fn check_credentials(&self, target: &Target, security: &[Security]) -> Result<(), Failure> {
         match target.scheme {
             Scheme::Http | Scheme::Https => {}
-            // Without DTLS or OSCORE it has no way to show who one is.
-            Scheme::Coap if security.iter().any(|one| *one != Security::Nothing) => {
-                return Err(Failure::unsupported("coap forms have no security schemes here but nosec"));
+            // CoAP cannot authenticate without DTLS or OSCORE.
+            Scheme::Coap if security.iter().any(|candidate| *candidate != Security::NoSec) => {
+                return Err(Failure::unsupported("coap forms support only the nosec security scheme"));
             }
             Scheme::Coap => return Ok(()),
             Scheme::Mqtt | Scheme::Mqtts | Scheme::Amqp | Scheme::Amqps => {
                 return self.login(target, security).map(drop);
             }
         }
-        security.iter().try_for_each(|one| {
-            let (kind, found) = match one {
-                Security::Nothing => return Ok(()),
-                Security::Basic => ("basic", self.credential(target, |one| matches!(one, Credential::Basic { .. }))),
-                Security::Bearer => ("bearer", self.credential(target, |one| matches!(one, Credential::Bearer { .. }))),
+        security.iter().try_for_each(|candidate| {
+            let (kind, found) = match candidate {
+                Security::NoSec => return Ok(()),
+                Security::Basic => {
+                    ("basic", self.credential(target, |candidate| matches!(candidate, Credential::Basic { .. })))
+                }
+                Security::Bearer => {
+                    ("bearer", self.credential(target, |candidate| matches!(candidate, Credential::Bearer { .. })))
+                }
                 Security::ApiKey { .. } => {
-                    ("apikey", self.credential(target, |one| matches!(one, Credential::ApiKey { .. })))
+                    ("apikey", self.credential(target, |candidate| matches!(candidate, Credential::ApiKey { .. })))
                 }
                 Security::Other(scheme) => {
-                    return Err(Failure::unsupported(format!("the security scheme {scheme} is not spoken")));
+                    return Err(Failure::unsupported(format!("unsupported security scheme {scheme}")));
                 }
             };
             found.map(drop).ok_or_else(|| no_credential(target, kind))
         })
     }
 
-    /// User and password for a broker, if a form wants them.
+    /// Returns the user name and password for a broker, if the form requires them.
     ///
     /// # Errors
-    /// Not allowed if none are configured; unsupported for schemes that brokers do not have.
+    /// Returns a `NotAllowed` failure if the credential is missing, or `UnsupportedForm` if brokers do not support the
+    /// scheme.
     pub(crate) fn login(&self, target: &Target, security: &[Security]) -> Result<Option<(String, String)>, Failure> {
         let mut login = None;
         for scheme in security {
             match scheme {
-                Security::Nothing => {}
-                Security::Basic => match self.credential(target, |one| matches!(one, Credential::Basic { .. })) {
-                    Some(Credential::Basic { user, password }) => login = Some((user.clone(), password.0.clone())),
-                    _ => return Err(no_credential(target, "basic")),
-                },
-                Security::Bearer => match self.credential(target, |one| matches!(one, Credential::Bearer { .. })) {
-                    Some(Credential::Bearer { token }) => login = Some((TOKEN_USER.to_owned(), token.0.clone())),
-                    _ => return Err(no_credential(target, "bearer")),
-                },
+                Security::NoSec => {}
+                Security::Basic => {
+                    match self.credential(target, |candidate| matches!(candidate, Credential::Basic { .. })) {
+                        Some(Credential::Basic { user, password }) => login = Some((user.clone(), password.0.clone())),
+                        _ => return Err(no_credential(target, "basic")),
+                    }
+                }
+                Security::Bearer => {
+                    match self.credential(target, |candidate| matches!(candidate, Credential::Bearer { .. })) {
+                        Some(Credential::Bearer { token }) => login = Some((TOKEN_USER.to_owned(), token.0.clone())),
+                        _ => return Err(no_credential(target, "bearer")),
+                    }
+                }
                 other => {
                     return Err(Failure::unsupported(format!(
-                        "{} forms have no security schemes here but nosec, basic and bearer, not {other:?}",
+                        "{} forms support only the nosec, basic and bearer security schemes, not {other:?}",
                         target.scheme.name()
                     )));
                 }
@@ -169,16 +177,18 @@ impl Policy {
         Ok(login)
     }
 
-    /// What to show to that host at that port, of the kinds that `wanted` takes: another port may be another's.
-    pub(crate) fn credential(&self, target: &Target, wanted: impl Fn(&Credential) -> bool) -> Option<&Credential> {
+    /// Returns the first credential for the target's host and port that satisfies `predicate`. The port must match
+    /// because another port may belong to a different service.
+    pub(crate) fn credential(&self, target: &Target, predicate: impl Fn(&Credential) -> bool) -> Option<&Credential> {
         let is_for = |(host, port): &(TargetHost, u16)| *host == target.host && *port == target.port;
-        let mut of = self.config.credentials.iter().filter(|(who, credential)| is_for(who) && wanted(credential));
-        of.next().map(|(_, credential)| credential)
+        let mut matching =
+            self.config.credentials.iter().filter(|(endpoint, credential)| is_for(endpoint) && predicate(credential));
+        matching.next().map(|(_, credential)| credential)
     }
 
-    /// Whether a client certificate is configured for a target.
+    /// Returns whether a client certificate is configured for a target.
     pub(crate) fn has_certificate(&self, target: &Target) -> bool {
-        self.credential(target, |one| matches!(one, Credential::Certificate { .. })).is_some()
+        self.credential(target, |candidate| matches!(candidate, Credential::Certificate { .. })).is_some()
     }
 
     pub(crate) fn config(&self) -> &GatewayConfig {
@@ -186,19 +196,19 @@ impl Policy {
     }
 }
 
-/// A form asks for what the operator has not configured.
+/// Returns the failure for a form that requires a credential that is not configured.
 pub(crate) fn no_credential(target: &Target, kind: &str) -> Failure {
     Failure::not_allowed(format!("{}, port {}: no {kind} credential is configured", target.host, target.port))
 }
 
-/// The first of a name's addresses, if all are public: one that is not shows that somebody plays tricks.
-fn public(target: &Target, addresses: &[IpAddr]) -> Result<IpAddr, Failure> {
+/// Returns the first address if all of them are public. A single non-public address suggests a DNS rebinding attack.
+fn first_public_address(target: &Target, addresses: &[IpAddr]) -> Result<IpAddr, Failure> {
     for address in addresses {
-        if let Some(kind) = crate::address::forbidden(*address) {
-            return Err(Failure::not_allowed(format!("{target}: {address} is {kind}; an alias is needed")));
+        if let Some(kind) = crate::address::non_public_range(*address) {
+            return Err(Failure::not_allowed(format!("{target}: {address} is not public ({kind}); add an [[alias]]")));
         }
     }
-    addresses.first().copied().ok_or_else(|| Failure::unreachable(format!("{target}: the name has no address")))
+    addresses.first().copied().ok_or_else(|| Failure::unreachable(format!("{target}: the host name has no address")))
 }
 
 #[cfg(test)]
@@ -206,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_match_within_segments_and_rests_at_the_end() {
+    fn matches_path_wildcards() {
         for (pattern, path, expected) in [
             ("/", "/", true),
             ("/", "/a", false),

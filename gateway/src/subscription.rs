@@ -1,20 +1,19 @@
-//! Messages that a thing sends by itself: followed for as long as the operator wants, and given back to whoever holds them
-//! until somebody vouches for them.
+//! Subscriptions to the messages that devices publish, with at-least-once delivery.
 //!
 //! ```text
-//!  thing ──► broker ──► connection ──► window ──► Message { body, receipt } ──► the chain has it ──► receipt.accept()
-//!              ▲  keeps what is not acknowledged                                                          │
-//!              └──────────────────────────── acknowledged only now ◄──────────────────────────────────────┘
+//!  device ──► broker ──► connection ──► window ──► message ──► included in a block ──► ack_handle.accept()
+//!               ▲  keeps unacknowledged messages                                               │
+//!               └──────────────────────────────── acknowledgment ◄─────────────────────────────┘
 //! ```
 //!
-//! A lost connection is reported once and built anew, with pauses that grow and vary. What was delivered over the old one
-//! and not accepted comes again: whoever follows a thing sees every message at least once.
+//! A lost connection is reported once and then reestablished, using exponential backoff with jitter. Messages that were
+//! delivered on the old connection but not accepted are delivered again.
 use crate::{
     error::{Failure, FailureCode},
     filter::Variables,
     limits,
-    sparkplug::Host,
-    telegram::Opener,
+    sparkplug::SparkplugHost,
+    telegram::Decryptor,
 };
 use bytes::Bytes;
 use futures_util::Stream;
@@ -26,126 +25,136 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinHandle};
 
-/// What is followed. A stream that ends only after a failure that trying again does not mend; dropping it leaves the broker's
-/// session or queue as it is, so that messages wait there for the next one. A receipt that was accepted just before may not be heard
-/// any more; then its message comes again.
+/// A stream of messages from a property or event. It ends only after a permanent failure.
+///
+/// Dropping the subscription leaves the broker's session or queue intact, so messages are kept for the next
+/// subscription. An acknowledgment issued just before the drop may be lost, in which case its message is redelivered.
 pub struct Subscription {
-    messages: mpsc::Receiver<Result<Message, Failure>>,
+    messages: mpsc::Receiver<Result<InboundMessage, Failure>>,
     task: JoinHandle<()>,
-    opener: Option<Opener>,
+    decryptor: Option<Decryptor>,
 }
 
-/// One message of a thing.
+/// A message that a device published.
 #[derive(Debug)]
-pub struct Message {
-    /// Its bytes, at most [`limits::UPLINK_BYTES_MAX`].
+pub struct InboundMessage {
+    /// The payload, at most [`limits::UPLINK_BYTES_MAX`] bytes.
     pub body: Bytes,
-    /// Its media type, if the protocol says one.
+    /// The media type, if the protocol provides one.
     pub content_type: Option<String>,
-    /// Whether the thing has just said it, as far as the protocol tells.
+    /// Whether the message is new, redelivered or retained, as far as the protocol indicates.
     pub delivery: Delivery,
-    /// Which of a fleet's devices it is from.
+    /// The placeholder values that identify the device within a fleet.
     pub variables: Variables,
-    /// It has no body, and says that the thing has gone offline.
+    /// Whether this is a death certificate, which has no payload and marks the thing as offline.
     pub is_death: bool,
-    /// Why messages around it may have been lost.
+    /// A warning that explains why other messages may have been lost around this one.
     pub loss: Option<&'static str>,
-    /// What tells the broker, or the thing, that it need not keep the message any longer.
-    pub receipt: Receipt,
+    /// The handle that acknowledges the message to the broker or device.
+    pub ack_handle: AckHandle,
 }
 
-/// How a message came.
+/// The way in which a message was delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Delivery {
-    /// For the first time.
+    /// The message is delivered for the first time.
     #[default]
     First,
-    /// Once more: it was delivered before, and not acknowledged.
-    Again,
-    /// As the value that the broker keeps of a topic, said at any time before.
+    /// The message was delivered before but was not acknowledged.
+    Redelivered,
+    /// The message is the topic's retained value, which the device may have published at any earlier time.
     Retained,
 }
 
-/// The right to acknowledge one message.
+/// A handle that acknowledges one message.
 ///
-/// [`Receipt::accept`] once nothing can lose the message any more, or once it is certain that nobody will ever take it.
-/// Dropping a receipt gives the message back: it is delivered again after a pause. At most [`limits::UNSETTLED_MAX`] receipts of a
-/// connection, for at most [`limits::UNSETTLED_BYTES_MAX`], are open at a time; then the connection waits.
+/// Call [`AckHandle::accept`] once the message is durable or has been rejected permanently. Dropping the handle
+/// releases the message, which is then redelivered after a delay.
+///
+/// A connection pauses when it has [`limits::UNSETTLED_MAX`] outstanding handles, or when their messages total
+/// [`limits::UNSETTLED_BYTES_MAX`].
 #[derive(Debug)]
-pub struct Receipt {
+pub struct AckHandle {
     number: u64,
     bytes: usize,
     settlements: Option<mpsc::Sender<Settlement>>,
 }
 
-impl Receipt {
-    /// Acknowledges the message. Of no effect if its connection is gone: then the message comes again.
+impl AckHandle {
+    /// Acknowledges the message. If its connection has closed, this has no effect and the message is redelivered.
     pub fn accept(mut self) {
         self.settle(true);
     }
 
     fn settle(&mut self, accepted: bool) {
         if let Some(settlements) = self.settlements.take() {
-            // There is room for every open receipt of the connection. If it is gone, so are those who listen.
+            // The channel has capacity for every outstanding handle, so this fails only if the connection is gone.
             let _ = settlements.try_send(Settlement { number: self.number, bytes: self.bytes, accepted });
         }
     }
 }
 
-impl Drop for Receipt {
+impl Drop for AckHandle {
     fn drop(&mut self) {
         self.settle(false);
     }
 }
 
 impl Subscription {
-    /// The next message; a failure for every connection that was lost and every telegram that was refused; `None` when it has ended.
-    pub async fn next(&mut self) -> Option<Result<Message, Failure>> {
+    /// Returns the next message, or `None` once the subscription has ended. Each lost connection and each rejected
+    /// telegram yields an error.
+    pub async fn next(&mut self) -> Option<Result<InboundMessage, Failure>> {
         futures_util::StreamExt::next(self).await
     }
 
-    /// Has its messages opened, if they are enciphered telegrams.
-    pub(crate) fn opened_by(mut self, opener: Option<Opener>) -> Self {
-        self.opener = opener;
+    /// Sets the decryptor for a subscription whose messages are encrypted telegrams.
+    pub(crate) fn with_decryptor(mut self, decryptor: Option<Decryptor>) -> Self {
+        self.decryptor = decryptor;
         self
     }
 
-    /// Follows with `connect`, which runs one connection until it fails.
+    /// Starts a subscription. `connect` runs one connection until it fails and is called again after each transient
+    /// failure.
     pub(crate) fn start<F, R>(mut connect: F) -> Self
     where
-        F: FnMut(Line) -> R + Send + 'static,
-        R: Future<Output = (Line, Failure)> + Send + 'static,
+        F: FnMut(SubscriptionSink) -> R + Send + 'static,
+        R: Future<Output = (SubscriptionSink, Failure)> + Send + 'static,
     {
         let (sender, messages) = mpsc::channel(limits::UNSETTLED_MAX);
         let task = tokio::spawn(async move {
-            let mut line =
-                Line { messages: sender, established: false, had_session: false, sparkplug: None, loss: None };
-            let mut pause = limits::RECONNECT_PAUSE_MIN;
+            let mut sink = SubscriptionSink {
+                messages: sender,
+                established: false,
+                had_session: false,
+                sparkplug: None,
+                loss: None,
+            };
+            let mut delay = limits::RECONNECT_DELAY_MIN;
             loop {
-                line.established = false;
-                let (back, failure) = connect(line).await;
-                line = back;
-                let again = failure.transient;
-                if line.messages.send(Err(failure)).await.is_err() || !again {
+                sink.established = false;
+                let (returned, failure) = connect(sink).await;
+                sink = returned;
+                let is_transient = failure.transient;
+                if sink.messages.send(Err(failure)).await.is_err() || !is_transient {
                     return;
                 }
-                if line.established {
-                    pause = limits::RECONNECT_PAUSE_MIN;
+                if sink.established {
+                    delay = limits::RECONNECT_DELAY_MIN;
                 }
-                tokio::time::sleep(jittered(pause)).await;
-                pause = pause.saturating_mul(2).min(limits::RECONNECT_PAUSE_MAX);
+                tokio::time::sleep(jittered(delay)).await;
+                delay = delay.saturating_mul(2).min(limits::RECONNECT_DELAY_MAX);
             }
         });
-        Self { messages, task, opener: None }
+        Self { messages, task, decryptor: None }
     }
 }
 
 impl Stream for Subscription {
-    type Item = Result<Message, Failure>;
+    type Item = Result<InboundMessage, Failure>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match (self.messages.poll_recv(context), &self.opener) {
-            (Poll::Ready(Some(Ok(message))), Some(opener)) => Poll::Ready(Some(open(opener, message))),
+        match (self.messages.poll_recv(context), &self.decryptor) {
+            (Poll::Ready(Some(Ok(message))), Some(decryptor)) => Poll::Ready(Some(decrypt(decryptor, message))),
             (other, _) => other,
         }
     }
@@ -157,116 +166,117 @@ impl Drop for Subscription {
     }
 }
 
-/// The message with its plain telegram.
+/// Replaces the message's body with the decrypted telegram.
 ///
 /// # Errors
-/// One that [`Failure::is_unopened`]. The message is acknowledged: it would come again for ever.
-fn open(opener: &Opener, message: Message) -> Result<Message, Failure> {
-    match opener.open(&message.body) {
-        Ok(body) => Ok(Message { body, content_type: None, ..message }),
+/// Returns a failure for which [`Failure::is_rejected_telegram`] is true. The message is acknowledged in that case to
+/// prevent endless redelivery.
+fn decrypt(decryptor: &Decryptor, message: InboundMessage) -> Result<InboundMessage, Failure> {
+    match decryptor.decrypt(&message.body) {
+        Ok(body) => Ok(InboundMessage { body, content_type: None, ..message }),
         Err(failure) => {
-            message.receipt.accept();
+            message.ack_handle.accept();
             Err(Failure { code: FailureCode::NotAllowed, transient: true, ..failure })
         }
     }
 }
 
-/// Half of a pause, and up to all of it by chance, so that gateways do not come back all at once.
-fn jittered(pause: Duration) -> Duration {
-    pause.mul_f64(rand::rng().random_range(0.5..1.0))
+/// Returns a random duration between half of `delay` and `delay`, so that gateways do not all reconnect at once.
+fn jittered(delay: Duration) -> Duration {
+    delay.mul_f64(rand::rng().random_range(0.5..1.0))
 }
 
-/// The way from a connection to whoever follows.
-pub(crate) struct Line {
-    messages: mpsc::Sender<Result<Message, Failure>>,
-    /// Set by a connection once the thing is followed.
+/// The sending side of a subscription, together with the state that outlives individual connections.
+pub(crate) struct SubscriptionSink {
+    messages: mpsc::Sender<Result<InboundMessage, Failure>>,
+    /// Whether the current connection has subscribed successfully.
     pub(crate) established: bool,
-    /// A broker was to keep messages since an earlier connection.
+    /// Whether an earlier connection created a persistent session at the broker.
     pub(crate) had_session: bool,
-    /// What earlier connections have learnt of edge nodes.
-    pub(crate) sparkplug: Option<Host>,
-    /// For the next message.
+    /// The Sparkplug state collected by earlier connections.
+    pub(crate) sparkplug: Option<SparkplugHost>,
+    /// A data loss warning to attach to the next message.
     pub(crate) loss: Option<&'static str>,
 }
 
-impl Line {
-    /// Where messages go.
-    pub(crate) fn outlet(&self) -> Outlet {
-        Outlet(self.messages.clone())
+impl SubscriptionSink {
+    /// Returns a sender for messages.
+    pub(crate) fn sender(&self) -> MessageSender {
+        MessageSender(self.messages.clone())
     }
 
-    /// Tells of a message that cannot be delivered, if there is room for it. The connection goes on.
-    pub(crate) fn complain(&self, failure: Failure) {
+    /// Reports a non-fatal failure, such as an undeliverable message. The report is dropped if the channel is full.
+    pub(crate) fn report_error(&self, failure: Failure) {
         let _ = self.messages.try_send(Err(Failure { transient: true, ..failure }));
     }
 }
 
-/// Takes messages when there is room for them.
-pub(crate) struct Outlet(mpsc::Sender<Result<Message, Failure>>);
+/// A sender of messages to the subscriber, with backpressure.
+pub(crate) struct MessageSender(mpsc::Sender<Result<InboundMessage, Failure>>);
 
-impl Outlet {
-    /// Waits for room for one message more. May be cancelled.
-    pub(crate) async fn room(&self) -> Result<mpsc::Permit<'_, Result<Message, Failure>>, Failure> {
-        self.0.reserve().await.map_err(|_| Failure::unreachable("nobody follows any more"))
+impl MessageSender {
+    /// Waits for capacity to send one message. This method is cancel safe.
+    pub(crate) async fn reserve(&self) -> Result<mpsc::Permit<'_, Result<InboundMessage, Failure>>, Failure> {
+        self.0.reserve().await.map_err(|_| Failure::unreachable("subscription was dropped"))
     }
 }
 
-/// What became of a message.
+/// The subscriber's decision to accept or release a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Settlement {
     pub(crate) number: u64,
-    /// Length of its body.
+    /// The length of the message's body.
     pub(crate) bytes: usize,
     pub(crate) accepted: bool,
 }
 
-/// Messages of one connection that are out and not settled.
-pub(crate) struct Window {
+/// The flow-control window of one connection, which tracks delivered but unsettled messages.
+pub(crate) struct AckWindow {
     sender: mpsc::Sender<Settlement>,
     receiver: mpsc::Receiver<Settlement>,
     next: u64,
-    open: usize,
+    outstanding: usize,
     bytes: usize,
 }
 
-impl Window {
+impl AckWindow {
     pub(crate) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(limits::UNSETTLED_MAX);
-        Self { sender, receiver, next: 0, open: 0, bytes: 0 }
+        Self { sender, receiver, next: 0, outstanding: 0, bytes: 0 }
     }
 
-    /// Whether no message more may go out: one of the largest would not fit.
+    /// Returns whether the window lacks the capacity for another message of the maximum size.
     pub(crate) fn is_full(&self) -> bool {
         let bytes = self.bytes.saturating_add(limits::UPLINK_BYTES_MAX);
-        self.open >= limits::UNSETTLED_MAX || bytes > limits::UNSETTLED_BYTES_MAX
+        self.outstanding >= limits::UNSETTLED_MAX || bytes > limits::UNSETTLED_BYTES_MAX
     }
 
-    /// Puts a message into the window; its number comes back with its settlement. Numbers count up from 0.
-    pub(crate) fn put(&mut self, body: Bytes, content_type: Option<String>) -> Message {
-        let receipt = Receipt { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()) };
+    /// Adds a message to the window. Messages are numbered from 0, and each settlement carries its message's number.
+    pub(crate) fn put(&mut self, body: Bytes, content_type: Option<String>) -> InboundMessage {
+        let ack_handle = AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()) };
         self.next = self.next.saturating_add(1);
-        self.open = self.open.saturating_add(1);
+        self.outstanding = self.outstanding.saturating_add(1);
         self.bytes = self.bytes.saturating_add(body.len());
-        Message {
+        InboundMessage {
             body,
             content_type,
             delivery: Delivery::First,
             variables: Variables::new(),
             is_death: false,
             loss: None,
-            receipt,
+            ack_handle,
         }
     }
 
-    /// Waits for the next settlement. May be cancelled.
+    /// Waits for the next settlement. This method is cancel safe.
     pub(crate) async fn settled(&mut self) -> Settlement {
         match self.receiver.recv().await {
             Some(settlement) => {
-                self.open = self.open.saturating_sub(1);
+                self.outstanding = self.outstanding.saturating_sub(1);
                 self.bytes = self.bytes.saturating_sub(settlement.bytes);
                 settlement
             }
-            // Not reached: this side holds a sender itself.
+            // This is unreachable because the window holds a sender itself.
             None => std::future::pending().await,
         }
     }
@@ -277,9 +287,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_receipt_settles_once_and_a_dropped_one_gives_back() {
-        let mut window = Window::new();
-        window.put(Bytes::from_static(b"one"), None).receipt.accept();
+    async fn ack_handle_settles_once_and_releases_on_drop() {
+        let mut window = AckWindow::new();
+        window.put(Bytes::from_static(b"one"), None).ack_handle.accept();
         drop(window.put(Bytes::new(), None));
         assert_eq!(window.settled().await, Settlement { number: 0, bytes: 3, accepted: true });
         assert_eq!(window.settled().await, Settlement { number: 1, bytes: 0, accepted: false });
@@ -287,49 +297,49 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_window_is_full_at_its_limit_and_open_again_after_a_settlement() {
-        let mut window = Window::new();
-        let mut out = Vec::new();
+    async fn window_enforces_message_limit() {
+        let mut window = AckWindow::new();
+        let mut unsettled = Vec::new();
         for _ in 0..limits::UNSETTLED_MAX {
             assert!(!window.is_full());
-            out.push(window.put(Bytes::new(), None));
+            unsettled.push(window.put(Bytes::new(), None));
         }
         assert!(window.is_full());
-        out.remove(0).receipt.accept();
+        unsettled.remove(0).ack_handle.accept();
         window.settled().await;
         assert!(!window.is_full());
-        // Every open receipt finds room to settle.
-        drop(out);
+        // The channel has capacity to settle every outstanding handle.
+        drop(unsettled);
         for _ in 1..limits::UNSETTLED_MAX {
             assert!(!window.settled().await.accepted);
         }
     }
 
     #[tokio::test]
-    async fn a_window_takes_the_largest_messages_to_its_bytes_and_none_past_them() {
-        let mut window = Window::new();
+    async fn window_enforces_byte_limit() {
+        let mut window = AckWindow::new();
         let largest = Bytes::from(vec![0; limits::UPLINK_BYTES_MAX]);
-        let mut out = Vec::new();
+        let mut unsettled = Vec::new();
         while !window.is_full() {
-            out.push(window.put(largest.clone(), None));
+            unsettled.push(window.put(largest.clone(), None));
         }
-        assert_eq!(out.len() * limits::UPLINK_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
-        out.remove(0).receipt.accept();
+        assert_eq!(unsettled.len() * limits::UPLINK_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+        unsettled.remove(0).ack_handle.accept();
         window.settled().await;
         assert!(!window.is_full());
-        // A byte more than leaves room for one of the largest.
-        out.push(window.put(Bytes::from_static(b"x"), None));
+        // After one more byte, a message of the maximum size no longer fits.
+        unsettled.push(window.put(Bytes::from_static(b"x"), None));
         assert!(window.is_full());
     }
 
     #[tokio::test]
-    async fn lost_connections_are_built_anew_until_a_failure_that_lasts() {
+    async fn reconnects_until_permanent_failure() {
         let mut attempts = 0;
-        let mut subscription = Subscription::start(move |line| {
+        let mut subscription = Subscription::start(move |sink| {
             attempts += 1;
             async move {
                 let last = attempts == 3;
-                (line, if last { Failure::not_allowed("no") } else { Failure::unreachable(attempts.to_string()) })
+                (sink, if last { Failure::not_allowed("no") } else { Failure::unreachable(attempts.to_string()) })
             }
         });
         assert_eq!(subscription.next().await.unwrap().unwrap_err().reason, "1");

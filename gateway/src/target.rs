@@ -1,11 +1,13 @@
-//! Where a form points: an address taken apart, in one unambiguous way.
+//! Parses the URL of a form into a canonical target.
 //!
-//! The path is what an operator's rules judge, so everything that a form names stands in it, also what it names by terms:
+//! The allow list is matched against the target's path. Names that a form provides in binding terms are therefore moved
+//! into the path:
 //!
 //! ```text
-//!  http(s), coap   /path as it is written
-//!  mqtt(s)         /topic                                        topic: mqv:topic or mqv:filter, else the path itself
-//!  amqp(s)         /vhost/queue  or  /vhost/exchange/routing-key  names: amqv:…, else the path itself; %2F is the default vhost
+//!  http(s), coap   /path                         as written
+//!  mqtt(s)         /topic                        from mqv:topic or mqv:filter, or else from the URL
+//!  amqp(s)         /vhost/queue                  from amqv:* terms, or else from the URL;
+//!                  /vhost/exchange/routing-key   the default vhost is %2F
 //! ```
 use crate::{
     error::Failure,
@@ -18,7 +20,7 @@ use serde_json::{Map, Value};
 use std::{fmt, net::IpAddr};
 use url::{Host, Url};
 
-/// A protocol that a gateway speaks.
+/// A URL scheme that the gateway supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scheme {
@@ -28,7 +30,7 @@ pub enum Scheme {
     Https,
     /// CoAP over UDP (RFC 7252).
     Coap,
-    /// MQTT over TCP, 5 or 3.1.1.
+    /// MQTT 5 or 3.1.1 over TCP.
     Mqtt,
     /// MQTT over TLS.
     Mqtts,
@@ -41,7 +43,7 @@ pub enum Scheme {
 impl Scheme {
     const ALL: [Self; 7] = [Self::Http, Self::Https, Self::Coap, Self::Mqtt, Self::Mqtts, Self::Amqp, Self::Amqps];
 
-    /// Its name in addresses and in the configuration.
+    /// Returns the scheme's name as used in URLs and in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -54,7 +56,7 @@ impl Scheme {
         }
     }
 
-    /// The port of an address that names none.
+    /// Returns the port to use if a URL does not specify one.
     pub const fn default_port(self) -> u16 {
         match self {
             Self::Http => 80,
@@ -71,32 +73,32 @@ impl Scheme {
         matches!(self, Self::Amqp | Self::Amqps)
     }
 
-    /// Whether a certificate says who is spoken to.
+    /// Returns whether the scheme uses TLS.
     pub(crate) const fn has_tls(self) -> bool {
         matches!(self, Self::Https | Self::Mqtts | Self::Amqps)
     }
 }
 
-/// A host: an address, however it was written, or a name in lower case.
+/// A normalized host: an IP address or a lowercase host name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TargetHost {
     /// An IP address.
     Address(IpAddr),
-    /// A name.
+    /// A host name.
     Name(String),
 }
 
 impl TargetHost {
-    /// Reads a host as a browser does: decimal, octal, hexadecimal and shortened IPv4 addresses are addresses, names are
-    /// lower case and ASCII.
+    /// Parses a host as a browser does. Decimal, octal, hexadecimal and shortened IPv4 notations are recognized as
+    /// addresses, and names are converted to lowercase ASCII.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         match Host::parse(text).ok()? {
             Host::Ipv4(ip) => Some(Self::Address(ip.into())),
             Host::Ipv6(ip) => Some(Self::Address(ip.to_canonical())),
             Host::Domain(name) => {
                 let name = name.strip_suffix('.').unwrap_or(&name).to_ascii_lowercase();
-                let letters = |one: u8| one.is_ascii_alphanumeric() || matches!(one, b'-' | b'.' | b'_');
-                (!name.is_empty() && name.len() <= 253 && name.bytes().all(letters)).then_some(Self::Name(name))
+                let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
+                (!name.is_empty() && name.len() <= 253 && name.bytes().all(is_valid_byte)).then_some(Self::Name(name))
             }
         }
     }
@@ -111,67 +113,69 @@ impl fmt::Display for TargetHost {
     }
 }
 
-/// An address of a form with its variables filled in. Has no user, password or fragment.
+/// The URL of a form with its variables expanded. It has no user name, password or fragment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub(crate) scheme: Scheme,
     pub(crate) host: TargetHost,
     pub(crate) port: u16,
-    /// Begins with `/`; without dot segments.
+    /// The path, which starts with `/` and has no dot segments.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
 }
 
 impl Target {
-    /// Takes an address apart. `base` is the description's, for addresses that are relative to it.
+    /// Parses a URL. A relative URL is resolved against `base`, the base URL of the description.
     ///
     /// # Errors
-    /// Malformed if it is no address; unsupported if its scheme is not spoken; not allowed if it holds what only confuses
-    /// those who read it: a user, a password, control characters, encoded slashes or dots.
+    /// Returns a `Malformed` failure for an invalid URL and `UnsupportedForm` for an unsupported scheme. Returns
+    /// `NotAllowed` if the URL contains anything that parsers may interpret differently: a user name, a password,
+    /// control characters, or encoded slashes or dots.
     pub(crate) fn parse(href: &str, base: Option<&str>) -> Result<Self, Failure> {
         for text in [Some(href), base].into_iter().flatten() {
             if text.bytes().any(|byte| byte <= b' ' || byte == 0x7f || byte == b'\\') {
-                return Err(Failure::not_allowed("the address holds spaces, control characters or backslashes"));
+                return Err(Failure::not_allowed("URL contains spaces, control characters or backslashes"));
             }
         }
-        let no_address = |error: url::ParseError| Failure::malformed(format!("{href}: {error}"));
-        let base = base.map(Url::parse).transpose().map_err(no_address)?;
-        let url = Url::options().base_url(base.as_ref()).parse(href).map_err(no_address)?;
+        let invalid_url = |error: url::ParseError| Failure::malformed(format!("{href}: {error}"));
+        let base = base.map(Url::parse).transpose().map_err(invalid_url)?;
+        let url = Url::options().base_url(base.as_ref()).parse(href).map_err(invalid_url)?;
         let known = |scheme: &Scheme| scheme.name() == url.scheme();
         let scheme = Scheme::ALL.into_iter().find(known);
-        let scheme = scheme.ok_or_else(|| Failure::unsupported(format!("{}: not spoken", url.scheme())))?;
+        let scheme = scheme.ok_or_else(|| Failure::unsupported(format!("unsupported URL scheme {}", url.scheme())))?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(Failure::not_allowed("the address holds a user or password"));
+            return Err(Failure::not_allowed("URL must not contain a user name or password"));
         }
         if url.cannot_be_a_base() {
-            return Err(Failure::malformed(format!("{href}: it names no host")));
+            return Err(Failure::malformed(format!("{href}: URL has no host")));
         }
         let host = url.host_str().and_then(TargetHost::parse);
-        let host = host.ok_or_else(|| Failure::malformed(format!("{href}: it names no host")))?;
+        let host = host.ok_or_else(|| Failure::malformed(format!("{href}: URL has no host")))?;
         let path = if url.path().is_empty() { "/" } else { url.path() };
         let lower = path.to_ascii_lowercase();
-        // The default virtual host of AMQP is called /.
-        let judged = if scheme.is_amqp() { lower.strip_prefix("/%2f").unwrap_or(&lower) } else { &lower };
-        if ["%2f", "%5c", "%2e", "%00"].iter().any(|hidden| judged.contains(hidden)) {
-            return Err(Failure::not_allowed("the path holds encoded slashes or dots"));
+        // The default AMQP virtual host is named `/`, so a leading `%2F` is legitimate.
+        let checked = if scheme.is_amqp() { lower.strip_prefix("/%2f").unwrap_or(&lower) } else { &lower };
+        if ["%2f", "%5c", "%2e", "%00"].iter().any(|encoded| checked.contains(encoded)) {
+            return Err(Failure::not_allowed("URL path contains encoded slashes or dots"));
         }
         if url.fragment().is_some() && matches!(scheme, Scheme::Mqtt | Scheme::Mqtts) {
             return Err(Failure::malformed(format!(
-                "{href}: # stands for several topics: give each a form of its own"
+                "{href}: the # wildcard is not supported; use a separate form for each topic"
             )));
         }
         let port = url.port().unwrap_or(scheme.default_port());
         if port == 0 {
-            return Err(Failure::malformed(format!("{href}: port 0")));
+            return Err(Failure::malformed(format!("{href}: port 0 is invalid")));
         }
         Ok(Self { scheme, host, port, path: path.to_owned(), query: url.query().map(str::to_owned) })
     }
 
-    /// Where a form of a thing points, with these variables. A form of a Thing Model gets its filter.
+    /// Returns the target of a form after expanding `variables`. For a Thing Model, this also sets the form's topic
+    /// filter.
     ///
     /// # Errors
-    /// As [`Self::parse`], [`Self::name_by_terms`] and [`Self::name_fleet`].
-    pub(crate) fn of(
+    /// Returns the errors of [`Self::parse`], [`Self::apply_binding_terms`] and [`Self::set_fleet_filter`].
+    pub(crate) fn from_form(
         thing: &Thing,
         operation: Operation,
         form: &mut Form,
@@ -179,19 +183,20 @@ impl Target {
     ) -> Result<Self, Failure> {
         let mut target = Self::parse(&expand(&form.href, variables)?, thing.base())?;
         match thing.is_model() {
-            true => form.filter = Some(target.name_fleet(form, operation)?),
-            false => target.name_by_terms(form)?,
+            true => form.filter = Some(target.set_fleet_filter(form, operation)?),
+            false => target.apply_binding_terms(form)?,
         }
         Ok(target)
     }
 
-    /// Writes what a form names beside its address into the path, so that it is judged like the rest.
+    /// Moves the topic, queue or exchange from the form's binding terms into the path, so that the allow list applies
+    /// to it.
     ///
     /// # Errors
-    /// Malformed if a name is missing, too long, or stands for several.
-    pub(crate) fn name_by_terms(&mut self, form: &Form) -> Result<(), Failure> {
+    /// Returns a `Malformed` failure if a name is missing, is too long or contains a wildcard.
+    pub(crate) fn apply_binding_terms(&mut self, form: &Form) -> Result<(), Failure> {
         if matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            return self.name_topic(&self.topic(form)?);
+            return self.set_topic(&self.topic(form)?);
         }
         if !self.scheme.is_amqp() {
             return Ok(());
@@ -205,34 +210,36 @@ impl Target {
             ((None, None, None), [_, queue]) => vec![vhost, queue.as_str()],
             ((None, None, None), [_, exchange, key]) => vec![vhost, exchange.as_str(), key.as_str()],
             _ => {
-                return Err(Failure::malformed("an amqp form names a queue, or an exchange and perhaps a routing key"));
+                return Err(Failure::malformed("an AMQP form must name either a queue or an exchange"));
             }
         };
-        let path = joined(&names, "*#")?;
+        let path = join_segments(&names, "*#")?;
         self.path = path;
         Ok(())
     }
 
-    /// The same for a form of a Thing Model: the topics of all its instances.
+    /// Sets the path to the topic filter of a Thing Model's form, which covers all instances, and returns the filter.
     ///
     /// # Errors
-    /// Unsupported unless it is a subscription over MQTT; malformed as [`Self::name_filter`].
-    fn name_fleet(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
+    /// Returns an `UnsupportedForm` failure unless the operation is an MQTT subscription, and the errors of
+    /// [`Self::set_filter`].
+    fn set_fleet_filter(&mut self, form: &Form, operation: Operation) -> Result<TopicFilter, Failure> {
         if !operation.is_subscription() || !matches!(self.scheme, Scheme::Mqtt | Scheme::Mqtts) {
-            return Err(Failure::unsupported("a fleet as a whole can only be followed, and only over MQTT"));
+            return Err(Failure::unsupported("a whole fleet supports only subscriptions over MQTT"));
         }
         let filter = TopicFilter::parse(&self.topic(form)?)?;
-        self.name_filter(&filter)?;
+        self.set_filter(&filter)?;
         Ok(filter)
     }
 
-    /// Writes topics into the path, with `+` for each level that stands for many: only a rule that allows all there allows that.
+    /// Sets the path to a topic filter, with `+` for each wildcard or placeholder level. An allow rule then matches
+    /// only if it allows any value at those levels.
     ///
     /// # Errors
-    /// Malformed if they are too long, or have other wildcards.
-    pub(crate) fn name_filter(&mut self, filter: &TopicFilter) -> Result<(), Failure> {
-        joined(&filter.levels().flatten().collect::<Vec<_>>(), "+#")?;
-        self.path = joined(&filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>(), "")?;
+    /// Returns a `Malformed` failure if the filter is too long or contains other wildcards.
+    pub(crate) fn set_filter(&mut self, filter: &TopicFilter) -> Result<(), Failure> {
+        join_segments(&filter.levels().flatten().collect::<Vec<_>>(), "+#")?;
+        self.path = join_segments(&filter.levels().map(|level| level.unwrap_or("+")).collect::<Vec<_>>(), "")?;
         Ok(())
     }
 
@@ -240,7 +247,7 @@ impl Target {
         let filter = match form.terms.get("mqv:filter").and_then(Value::as_array).map(Vec::as_slice) {
             None => form.term("mqv:filter"),
             Some([filter]) => filter.as_str(),
-            Some(_) => return Err(Failure::malformed("mqv:filter names several topics: give each a form of its own")),
+            Some(_) => return Err(Failure::malformed("mqv:filter lists several topics; use a form for each")),
         };
         match form.term("mqv:topic").or(filter) {
             Some(topic) => Ok(topic.to_owned()),
@@ -248,29 +255,29 @@ impl Target {
         }
     }
 
-    /// Writes a topic into the path. A topic's own slashes are those of the path.
+    /// Sets the path to a topic. Each topic level becomes a path segment.
     ///
     /// # Errors
-    /// Malformed if it is empty, too long, or stands for several.
-    pub(crate) fn name_topic(&mut self, topic: &str) -> Result<(), Failure> {
+    /// Returns a `Malformed` failure if the topic is empty, is too long or contains a wildcard.
+    pub(crate) fn set_topic(&mut self, topic: &str) -> Result<(), Failure> {
         if topic.is_empty() {
-            return Err(Failure::malformed("the form names no topic"));
+            return Err(Failure::malformed("form has no topic"));
         }
-        self.path = joined(&topic.split('/').collect::<Vec<_>>(), "+#")?;
+        self.path = join_segments(&topic.split('/').collect::<Vec<_>>(), "+#")?;
         Ok(())
     }
 
-    /// The parts of the path, decoded.
+    /// Returns the percent-decoded path segments.
     ///
     /// # Errors
-    /// Malformed if they are not text.
+    /// Returns a `Malformed` failure if a segment is not valid UTF-8.
     pub(crate) fn names(&self) -> Result<Vec<String>, Failure> {
         let decode = |part: &str| String::from_utf8(percent_decoded(part));
         let parts = self.path.strip_prefix('/').unwrap_or(&self.path).split('/');
-        parts.map(decode).collect::<Result<_, _>>().map_err(|_| Failure::malformed("the path is not UTF-8"))
+        parts.map(decode).collect::<Result<_, _>>().map_err(|_| Failure::malformed("URL path is not valid UTF-8"))
     }
 
-    /// Path and query.
+    /// Returns the path followed by the query, if any.
     pub(crate) fn path_and_query(&self) -> String {
         match &self.query {
             Some(query) => format!("{}?{query}", self.path),
@@ -280,7 +287,7 @@ impl Target {
 }
 
 impl fmt::Display for Target {
-    /// Without the query, which may hold what is nobody's business.
+    /// Formats the URL without its query, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.host {
             TargetHost::Address(IpAddr::V6(ip)) => {
@@ -291,26 +298,27 @@ impl fmt::Display for Target {
     }
 }
 
-/// Names as a path, refused if they hold one of `patterns`, which stand for several.
-fn joined(names: &[&str], patterns: &str) -> Result<String, Failure> {
+/// Joins names into a path. Fails if they are too long or contain any character of `wildcards`.
+fn join_segments(names: &[&str], wildcards: &str) -> Result<String, Failure> {
     let bytes: usize = names.iter().map(|name| name.len().saturating_add(1)).sum();
-    // The last one has nothing after it.
+    // The sum includes one separator too many, for the last name.
     if bytes > limits::NAME_BYTES_MAX.saturating_add(1) {
-        return Err(Failure::malformed("the names in a form have more than 255 bytes"));
+        return Err(Failure::malformed("the names in the form exceed 255 bytes"));
     }
-    if names.iter().any(|name| name.contains(|one: char| patterns.contains(one) || one.is_control())) {
-        return Err(Failure::malformed("a name in a form stands for several, or holds control characters"));
+    if names.iter().any(|name| name.contains(|character: char| wildcards.contains(character) || character.is_control()))
+    {
+        return Err(Failure::malformed("a name in the form contains a wildcard or a control character"));
     }
     Ok(names.iter().map(|name| format!("/{}", percent_encoded(name))).collect())
 }
 
-/// Text as one part of a path.
+/// Percent-encodes text as a single path segment.
 fn percent_encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
-        let one = char::from(byte);
-        if one.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:@".contains(one) {
-            encoded.push(one);
+        let character = char::from(byte);
+        if character.is_ascii_alphanumeric() || "-._~!$&'()*+,;=:@".contains(character) {
+            encoded.push(character);
         } else {
             encoded.push_str(&format!("%{byte:02X}"));
         }
@@ -318,7 +326,7 @@ fn percent_encoded(text: &str) -> String {
     encoded
 }
 
-/// Text of an address with its percent-encoded bytes decoded.
+/// Decodes the percent-encoded bytes in a URL component.
 pub(crate) fn percent_decoded(text: &str) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -338,11 +346,12 @@ pub(crate) fn percent_decoded(text: &str) -> Vec<u8> {
     decoded
 }
 
-/// Whether a path is of a pattern: `*` stands for any text within a segment, `**` at the end for any text.
+/// Returns whether a path matches a pattern. `*` matches any text within a segment, and a trailing `**` matches any
+/// suffix.
 pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
     if let Some(start) = pattern.strip_suffix("**") {
         let depth = start.matches('/').count();
-        let cut = path.match_indices('/').nth(depth.saturating_sub(1)).map(|(place, _)| place.saturating_add(1));
+        let cut = path.match_indices('/').nth(depth.saturating_sub(1)).map(|(index, _)| index.saturating_add(1));
         return match cut {
             Some(cut) if start.ends_with('/') => path.get(..cut).is_some_and(|head| path_matches(start, head)),
             _ => path.starts_with(start),
@@ -366,8 +375,8 @@ fn segment_matches(pattern: &str, segment: &str) -> bool {
         if parts.peek().is_none() {
             return left.ends_with(part);
         }
-        let Some(place) = left.find(part) else { return false };
-        left = left.get(place.saturating_add(part.len())..).unwrap_or_default();
+        let Some(index) = left.find(part) else { return false };
+        left = left.get(index.saturating_add(part.len())..).unwrap_or_default();
     }
     true
 }
@@ -378,7 +387,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn addresses_are_taken_apart_and_defaults_filled_in() {
+    fn parses_urls_and_applies_defaults() {
         for (href, expected) in [
             ("http://Example.COM/a/../b", "http://example.com:80/b"),
             ("https://example.com.:8443", "https://example.com:8443/"),
@@ -398,12 +407,12 @@ mod tests {
         let serde_json::Value::Object(terms) = terms else { unreachable!() };
         let form = Form { href: href.to_owned(), terms, ..Form::default() };
         let mut target = Target::parse(href, None)?;
-        target.name_by_terms(&form)?;
+        target.apply_binding_terms(&form)?;
         Ok(target.path)
     }
 
     #[test]
-    fn what_terms_name_stands_in_the_path_that_is_judged() {
+    fn binding_terms_become_part_of_path() {
         for (href, terms, expected) in [
             ("mqtt://b.example/plant/t%207", json!({}), "/plant/t%207"),
             ("mqtt://b.example", json!({"mqv:topic": "plant/t 7"}), "/plant/t%207"),
@@ -436,13 +445,13 @@ mod tests {
         ] {
             assert!(named(href, terms).is_err(), "{href}");
         }
-        let of = |bytes: usize| named("mqtt://b.example", json!({"mqv:topic": "t".repeat(bytes)}));
-        assert!(of(limits::NAME_BYTES_MAX).is_ok());
-        assert!(of(limits::NAME_BYTES_MAX + 1).is_err());
+        let with_length = |bytes: usize| named("mqtt://b.example", json!({"mqv:topic": "t".repeat(bytes)}));
+        assert!(with_length(limits::NAME_BYTES_MAX).is_ok());
+        assert!(with_length(limits::NAME_BYTES_MAX + 1).is_err());
     }
 
     #[test]
-    fn the_query_is_not_shown() {
+    fn display_omits_query() {
         let target = Target::parse("https://example.com/a?token=secret", None).unwrap();
         assert!(!target.to_string().contains("secret"));
     }

@@ -1,21 +1,21 @@
-//! Addresses with variables: the templates of RFC 6570 up to level 3, as forms of Thing Descriptions use them.
+//! URI template expansion (RFC 6570, up to level 3) for the forms of Thing Descriptions.
 use crate::{error::Failure, limits};
 use serde_json::{Map, Value};
 
-/// How the variables of one expression are written, by its first character.
+/// The expansion rules of an expression, selected by its first character.
 struct Operator {
     first: &'static str,
     separator: char,
     named: bool,
-    /// Whether a variable without value keeps its `=`.
+    /// Whether a variable with an empty value is still followed by `=`.
     empty_equals: bool,
     reserved: bool,
 }
 
-fn operator(sign: Option<char>) -> Option<(Operator, bool)> {
+fn operator(prefix: Option<char>) -> Option<(Operator, bool)> {
     let plain =
         |first, separator, named, empty_equals, reserved| Operator { first, separator, named, empty_equals, reserved };
-    Some(match sign? {
+    Some(match prefix? {
         '+' => (plain("", ',', false, false, true), true),
         '#' => (plain("#", ',', false, false, true), true),
         '.' => (plain(".", '.', false, false, false), true),
@@ -28,43 +28,43 @@ fn operator(sign: Option<char>) -> Option<(Operator, bool)> {
     })
 }
 
-/// Writes variables into a template. A variable without a value is left out.
+/// Expands a URI template. Undefined variables are omitted.
 ///
 /// # Errors
-/// Malformed if the template is not one of level 3, a value is neither text, number nor truth value, or the result is
-/// longer than [`limits::HREF_BYTES_MAX`].
+/// Returns a `Malformed` failure if the template is not a valid level 3 template, a value is not a string, number or
+/// boolean, or the result exceeds [`limits::HREF_BYTES_MAX`].
 pub(crate) fn expand(template: &str, variables: &Map<String, Value>) -> Result<String, Failure> {
     let mut expanded = String::with_capacity(template.len());
     let mut rest = template;
     while let Some((before, after)) = rest.split_once('{') {
         expanded.push_str(before);
-        let (expression, after) = after.split_once('}').ok_or_else(|| wrong(template))?;
-        expand_expression(expression, variables, &mut expanded).ok_or_else(|| wrong(template))?;
+        let (expression, after) = after.split_once('}').ok_or_else(|| invalid_template(template))?;
+        expand_expression(expression, variables, &mut expanded).ok_or_else(|| invalid_template(template))?;
         rest = after;
         if expanded.len() > limits::HREF_BYTES_MAX {
-            return Err(Failure::malformed("the address with its variables is too long"));
+            return Err(Failure::malformed("expanded URL is too long"));
         }
     }
     if rest.contains('}') {
-        return Err(wrong(template));
+        return Err(invalid_template(template));
     }
     expanded.push_str(rest);
     if expanded.len() > limits::HREF_BYTES_MAX {
-        return Err(Failure::malformed("the address with its variables is too long"));
+        return Err(Failure::malformed("expanded URL is too long"));
     }
     Ok(expanded)
 }
 
-fn wrong(template: &str) -> Failure {
-    Failure::malformed(format!("{template}: not a template of RFC 6570, level 3, or a value that cannot stand in it"))
+fn invalid_template(template: &str) -> Failure {
+    Failure::malformed(format!("{template}: invalid URI template (RFC 6570, level 3) or variable value"))
 }
 
 fn expand_expression(expression: &str, variables: &Map<String, Value>, expanded: &mut String) -> Option<()> {
-    let (operator, signed) = operator(expression.chars().next())?;
-    let names = if signed { expression.get(1..)? } else { expression };
+    let (operator, has_prefix) = operator(expression.chars().next())?;
+    let names = if has_prefix { expression.get(1..)? } else { expression };
     let mut first = true;
     for name in names.split(',') {
-        let allowed = |one: char| one.is_ascii_alphanumeric() || matches!(one, '_' | '.' | '-');
+        let allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '_' | '.' | '-');
         if name.is_empty() || !name.chars().all(allowed) {
             return None;
         }
@@ -72,7 +72,7 @@ fn expand_expression(expression: &str, variables: &Map<String, Value>, expanded:
             None | Some(Value::Null) => continue,
             Some(Value::String(text)) => text.clone(),
             Some(Value::Number(number)) => number.to_string(),
-            Some(Value::Bool(truth)) => truth.to_string(),
+            Some(Value::Bool(flag)) => flag.to_string(),
             Some(Value::Array(_) | Value::Object(_)) => return None,
         };
         if first {
@@ -92,12 +92,15 @@ fn expand_expression(expression: &str, variables: &Map<String, Value>, expanded:
     Some(())
 }
 
-/// Percent-encodes everything but what RFC 3986 calls unreserved, and reserved characters where they may stand.
+/// Percent-encodes all characters except the unreserved ones of RFC 3986 and, if `reserved` is set, the reserved ones.
 fn encode(value: &str, reserved: bool, encoded: &mut String) {
     for byte in value.bytes() {
-        let one = char::from(byte);
-        if one.is_ascii_alphanumeric() || "-._~".contains(one) || (reserved && ":/?#[]@!$&'()*+,;=".contains(one)) {
-            encoded.push(one);
+        let character = char::from(byte);
+        if character.is_ascii_alphanumeric()
+            || "-._~".contains(character)
+            || (reserved && ":/?#[]@!$&'()*+,;=".contains(character))
+        {
+            encoded.push(character);
         } else {
             encoded.push_str(&format!("%{byte:02X}"));
         }
@@ -120,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_rfc_6570_expand_as_it_says() {
+    fn expands_rfc_6570_examples() {
         for (template, expected) in [
             ("{var}", "value"),
             ("{hello}", "Hello%20World%21"),
@@ -153,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_template_of_level_three_is_refused() {
+    fn rejects_invalid_and_level_4_templates() {
         for template in
             ["{", "}", "{}", "{var", "var}", "{var:3}", "{var*}", "{=var}", "{list}", "{+}", "{a b}", "{{var}}"]
         {
@@ -162,15 +165,15 @@ mod tests {
     }
 
     #[test]
-    fn a_value_cannot_add_a_query_a_path_or_a_host() {
+    fn values_cannot_inject_query_path_or_host() {
         let variables = Map::from_iter([("v".to_owned(), json!("a/../b?c#d@e&f=g\r\nH: i"))]);
         assert_eq!(expand("x{?v}", &variables).unwrap(), "x?v=a%2F..%2Fb%3Fc%23d%40e%26f%3Dg%0D%0AH%3A%20i");
     }
 
     #[test]
-    fn addresses_are_taken_at_the_limit_and_refused_one_past_it() {
-        let of = |length| Map::from_iter([("v".to_owned(), json!("a".repeat(length)))]);
-        assert!(expand("{v}", &of(limits::HREF_BYTES_MAX)).is_ok());
-        assert!(expand("{v}", &of(limits::HREF_BYTES_MAX + 1)).is_err());
+    fn enforces_url_length_limit() {
+        let with_length = |length| Map::from_iter([("v".to_owned(), json!("a".repeat(length)))]);
+        assert!(expand("{v}", &with_length(limits::HREF_BYTES_MAX)).is_ok());
+        assert!(expand("{v}", &with_length(limits::HREF_BYTES_MAX + 1)).is_err());
     }
 }

@@ -1,18 +1,18 @@
-//! The data directory: where its parts are, and the genesis file that it remembers.
+//! The layout of the data directory.
 //!
 //! ```text
-//! DIR/genesis.json   the chain, so that later starts need no --chain
+//! DIR/genesis.json   a copy of the genesis file, so that later starts do not need --chain
 //! DIR/db/            RocksDB: blocks, receipts, state
-//! DIR/txpool/        the pool's journal
-//! DIR/consensus/     log and signing record of a validator network's node
-//! DIR/snapshots/     snapshots for new nodes, while they are asked for
-//! DIR/nodekey        identity in the network between nodes, unless --nodekey names another file
-//! DIR/peers          address book of that network
+//! DIR/txpool/        the transaction pool's journal
+//! DIR/consensus/     the write-ahead log and sign state, on a network with validators
+//! DIR/snapshots/     snapshots for new nodes, kept while they are requested
+//! DIR/nodekey        the peer-to-peer identity, unless --nodekey specifies another file
+//! DIR/peers          the address book of known peers
 //! ```
 use crate::NodeError;
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpec;
-use pervade_storage::{Begun, Restore, Storage, StorageError, StorageOptions};
+use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -20,75 +20,76 @@ use std::{
     sync::Arc,
 };
 
-/// Paths in one data directory.
+/// The paths within a data directory.
 #[derive(Debug, Clone)]
 pub struct DataDir {
     root: PathBuf,
 }
 
 impl DataDir {
-    /// The directory `root`, which need not exist yet.
+    /// Creates a handle for the directory `root`, which does not have to exist yet.
     pub fn new(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
     }
 
-    /// The directory itself.
+    /// Returns the path of the directory itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The genesis file that it remembers.
+    /// Returns the path of the stored genesis file.
     pub fn genesis(&self) -> PathBuf {
         self.root.join("genesis.json")
     }
 
-    /// The database.
+    /// Returns the path of the database.
     pub fn database(&self) -> PathBuf {
         self.root.join("db")
     }
 
-    /// The pool's journal.
+    /// Returns the path of the transaction pool's journal.
     pub fn txpool(&self) -> PathBuf {
         self.root.join("txpool")
     }
 
-    /// Log and signing record of agreement.
+    /// Returns the directory of the write-ahead log and the sign state.
     pub fn consensus(&self) -> PathBuf {
         self.root.join("consensus")
     }
 
-    /// Address book of the network between nodes.
+    /// Returns the path of the peer address book.
     pub fn peers(&self) -> PathBuf {
         self.root.join("peers")
     }
 
-    /// Snapshots for new nodes.
+    /// Returns the directory of the snapshots that are served to new nodes.
     pub fn snapshots(&self) -> PathBuf {
         self.root.join("snapshots")
     }
 
-    /// The chain of this directory: of `chain` where one is named, else the remembered one.
+    /// Reads the chain specification from `chain`, or from the stored genesis file if `chain` is `None`.
     ///
     /// # Errors
-    /// Neither is there; the file is refused.
+    /// Returns an error if there is no genesis file or it is invalid.
     pub fn read_chain(&self, chain: Option<&Path>) -> Result<Arc<ChainSpec>, NodeError> {
-        let remembered = self.genesis();
+        let stored = self.genesis();
         let file = match chain {
             Some(file) => file,
-            None if remembered.exists() => &remembered,
+            None if stored.exists() => &stored,
             None => {
-                let reason = format!("is missing, and {} remembers no chain yet", self.root.display());
+                let reason =
+                    format!("is required, because {} does not contain a genesis file yet", self.root.display());
                 return Err(NodeError::Setting { setting: "chain", reason });
             }
         };
         Ok(Arc::new(ChainSpec::read(file)?))
     }
 
-    /// Opens the database (a new one gets the chain's genesis) and remembers the genesis file `json`, once the
-    /// database has accepted it as its own.
+    /// Opens the database, initializing a new one with the genesis state. Once the database has accepted the chain,
+    /// `json` is stored as the directory's genesis file.
     ///
     /// # Errors
-    /// The directory is of another chain, in use, damaged, or cannot be written.
+    /// Returns an error if the directory belongs to another chain, is in use, is corrupt, or cannot be written.
     pub fn open(&self, spec: &ChainSpec, options: StorageOptions, json: &[u8]) -> Result<Storage, NodeError> {
         let read_only = options.read_only;
         if !read_only {
@@ -96,32 +97,37 @@ impl DataDir {
         }
         let storage = Storage::open(&self.database(), spec, options)?;
         if !read_only && !self.genesis().exists() {
-            write_whole(&self.genesis(), json)?;
+            write_atomically(&self.genesis(), json)?;
         }
         Ok(storage)
     }
 
-    /// Makes the directory for a chain whose state comes from peers, and remembers the genesis file `chain`: later starts need none.
-    /// `begun` is what the directory has.
+    /// Creates the directory for a snapshot sync and stores the genesis file `chain`. `restore_status` describes the directory's
+    /// current contents.
     ///
     /// # Errors
-    /// It has a part of another chain; it cannot be written.
-    pub(crate) fn begin(&self, spec: &ChainSpec, chain: Option<&Path>, begun: Begun) -> Result<(), NodeError> {
+    /// Returns an error if the directory contains data of another chain or cannot be written.
+    pub(crate) fn prepare_for_snapshot(
+        &self,
+        spec: &ChainSpec,
+        chain: Option<&Path>,
+        restore_status: RestoreStatus,
+    ) -> Result<(), NodeError> {
         self.create().map_err(NodeError::file("create", &self.root))?;
-        let remembered = self.genesis();
-        if begun != Begun::Nothing && remembered.exists() {
-            let (expected, found) = (spec.genesis_hash(), ChainSpec::read(&remembered)?.genesis_hash());
+        let stored = self.genesis();
+        if restore_status != RestoreStatus::Empty && stored.exists() {
+            let (expected, found) = (spec.genesis_hash(), ChainSpec::read(&stored)?.genesis_hash());
             let is_same = found == expected;
-            let wrong = || StorageError::WrongChain { path: self.root.clone(), expected, found };
-            return if is_same { Ok(()) } else { Err(wrong().into()) };
+            let wrong_chain = || StorageError::WrongChain { path: self.root.clone(), expected, found };
+            return if is_same { Ok(()) } else { Err(wrong_chain().into()) };
         }
         match chain {
-            Some(file) => write_whole(&remembered, &fs::read(file).map_err(NodeError::file("read", file))?),
+            Some(file) => write_atomically(&stored, &fs::read(file).map_err(NodeError::file("read", file))?),
             None => Ok(()),
         }
     }
 
-    /// Makes the directory and its parts, whose names are then as durable as what will stand in them.
+    /// Creates the directory and its subdirectories, and syncs their entries to disk.
     fn create(&self) -> io::Result<()> {
         fs::create_dir_all(self.database())?;
         fs::create_dir_all(self.txpool())?;
@@ -130,35 +136,35 @@ impl DataDir {
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
     }
 
-    /// Begins the database with the state after a block, or goes on with it.
+    /// Starts or resumes restoring the state after the given block.
     ///
     /// # Errors
-    /// There is a chain already; the directory is in use, or cannot be written.
+    /// Returns an error if the directory already has a chain, is in use, or cannot be written.
     pub fn restore(&self, options: &StorageOptions, block_hash: B256, state_root: B256) -> Result<Restore, NodeError> {
         self.create().map_err(NodeError::file("create", &self.root))?;
         Ok(Restore::open(&self.database(), options, block_hash, state_root)?)
     }
 
-    /// [`Self::read_chain`] and [`Self::open`] in one.
+    /// Calls [`Self::read_chain`] and then [`Self::open`].
     ///
     /// # Errors
-    /// As theirs.
+    /// Returns the errors of those two functions.
     pub fn open_chain(
         &self,
         chain: Option<&Path>,
         options: StorageOptions,
     ) -> Result<(Arc<ChainSpec>, Storage), NodeError> {
         let spec = self.read_chain(chain)?;
-        let remembered = self.genesis();
-        let file = chain.unwrap_or(&remembered);
+        let stored = self.genesis();
+        let file = chain.unwrap_or(&stored);
         let json = fs::read(file).map_err(NodeError::file("read", file))?;
         let storage = self.open(&spec, options, &json)?;
         Ok((spec, storage))
     }
 }
 
-/// Writes a file so that after a crash it is there as a whole or not at all.
-fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
+/// Writes a file atomically, so that a crash leaves either the complete file or none.
+fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), NodeError> {
     let temporary = path.with_extension("tmp");
     let written = File::create(&temporary).and_then(|mut file| {
         file.write_all(bytes)?;

@@ -1,6 +1,6 @@
-//! The development network: one validator, funded accounts of a well-known mnemonic, Osaka rules.
+//! The development network: one validator, funded accounts from a well-known mnemonic, and Osaka rules.
 //!
-//! Everything about it is a function of its settings, so that a kept data directory opens again.
+//! The genesis is a pure function of the settings, so a data directory can be reopened with the same settings.
 use crate::{NodeError, config::DevConfig, keys::compressed_public_key, pacing::Pacing};
 use alloy_primitives::{Address, U256, hex, keccak256};
 use alloy_signer_local::{LocalSignerError, MnemonicBuilder, PrivateKeySigner};
@@ -8,37 +8,37 @@ use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, Validat
 use rayon::prelude::*;
 use std::fmt::Write;
 
-/// The mnemonic of every Ethereum development tool.
+/// The mnemonic that Ethereum development tools share.
 pub const MNEMONIC: &str = "test test test test test test test test test test test junk";
-/// Wei of an ether.
+/// The number of wei in one ether.
 const ETHER: u128 = 1_000_000_000_000_000_000;
 
-/// A development network.
+/// The chain, validator and accounts of a development network.
 #[derive(Debug, Clone)]
 pub struct DevNetwork {
-    /// The chain.
+    /// The chain specification.
     pub spec: ChainSpec,
-    /// Its genesis file's text.
+    /// The contents of the genesis file.
     pub genesis_json: Vec<u8>,
-    /// The only validator. Its key is public: derived from a constant.
+    /// The only validator. Its key is derived from a constant and is therefore public.
     pub validator: PrivateKeySigner,
-    /// The funded accounts, in order of the mnemonic.
+    /// The funded accounts, in derivation order.
     pub accounts: Vec<PrivateKeySigner>,
-    /// When blocks are made.
+    /// The block timing.
     pub pacing: Pacing,
     balance_ether: u64,
 }
 
 impl DevNetwork {
-    /// The network that these settings describe.
+    /// Creates the network from its settings.
     ///
     /// # Errors
-    /// The settings make no valid genesis.
+    /// Returns an error if the settings do not produce a valid genesis.
     pub fn new(config: &DevConfig) -> Result<Self, NodeError> {
         let accounts = mnemonic_accounts(config.accounts)?;
         let validator = validator()?;
         let balance = U256::from(ETHER).saturating_mul(U256::from(config.balance));
-        // The validator votes, by transactions like everybody: for gateways of the chain, for example.
+        // The validator needs funds because governance votes, such as adding a gateway, are ordinary transactions.
         let funded = accounts.iter().chain([&validator]).map(|account| (account.address(), balance)).collect();
         let spec = genesis(config.gaslimit, &validator, funded)?;
         let genesis_json = serde_json::to_vec_pretty(spec.genesis())
@@ -46,16 +46,16 @@ impl DevNetwork {
         Ok(Self { spec, genesis_json, validator, accounts, pacing: pacing(config), balance_ether: config.balance })
     }
 
-    /// What is printed at the start: accounts and their keys, which are as public as the mnemonic.
+    /// Returns the startup banner. It lists the accounts and their private keys, which are public like the mnemonic.
     pub fn banner(&self) -> String {
         let mut text = String::new();
         // Writing to a string cannot fail.
         let _ =
-            writeln!(text, "\nAccounts, each with {} ether (chain id {}):", self.balance_ether, self.spec.chain_id());
+            writeln!(text, "\nAccounts, each with {} ether (chain ID {}):", self.balance_ether, self.spec.chain_id());
         for (index, account) in self.accounts.iter().enumerate() {
             let _ = writeln!(text, "  ({index}) {}", account.address());
         }
-        let _ = writeln!(text, "  (validator, whose vote decides) {}", self.validator.address());
+        let _ = writeln!(text, "  (validator, votes in governance) {}", self.validator.address());
         let _ = writeln!(text, "\nPrivate keys:");
         for (index, account) in self.accounts.iter().enumerate() {
             let _ = writeln!(text, "  ({index}) 0x{}", hex::encode(account.to_bytes()));
@@ -65,31 +65,35 @@ impl DevNetwork {
     }
 }
 
-/// A block on demand, or one each period.
+/// Returns the block timing: on demand if the period is zero, otherwise one block per period.
 fn pacing(config: &DevConfig) -> Pacing {
     let period = config.period.0;
     Pacing { block_period: period, empty_block_period: (!period.is_zero()).then_some(period) }
 }
 
-/// The first accounts of [`MNEMONIC`].
+/// Derives the first `count` accounts of [`MNEMONIC`].
 ///
 /// # Errors
-/// A number that is no index of a path.
+/// Returns an error if an index is not valid in a derivation path.
 pub fn mnemonic_accounts(count: u32) -> Result<Vec<PrivateKeySigner>, NodeError> {
     let failed = |e: LocalSignerError| NodeError::Setting { setting: "dev.accounts", reason: e.to_string() };
-    // The phrase costs 2,048 rounds of HMAC-SHA-512, so its key is made once for all accounts.
+    // Deriving the seed costs 2,048 rounds of HMAC-SHA-512, so the parent key is derived only once.
     let key = MnemonicBuilder::from_phrase(MNEMONIC).build_parent_key().map_err(failed)?;
     (0..count).into_par_iter().map(|index| Ok(key.child(index).map_err(failed)?.signer())).collect()
 }
 
-/// Whether these are a development network's validators: everybody has the key of the only one, and its signature proves nothing.
+/// Returns whether `validators` is the development validator set. Its key is public, so its signatures prove nothing.
 pub fn is_public(validators: &[ValidatorConfig]) -> bool {
     let public = validator().map(|key| compressed_public_key(&key));
     matches!((validators, public), ([only], Ok(public)) if only.public_key == public)
 }
 
-/// The validator's key: apart from the accounts, so that fees do not change their balances.
-pub(crate) fn validator() -> Result<PrivateKeySigner, NodeError> {
+/// Returns the development validator's key. It is separate from the funded accounts so that fee income does not change
+/// their balances.
+///
+/// # Errors
+/// Returns an error if the derived secret is not a valid key.
+pub fn validator() -> Result<PrivateKeySigner, NodeError> {
     let secret = keccak256("pervade development validator");
     PrivateKeySigner::from_bytes(&secret)
         .map_err(|e| NodeError::Stopped { part: "development network", reason: e.to_string() })
@@ -104,10 +108,10 @@ fn genesis(gas_limit: u64, validator: &PrivateKeySigner, funded: Vec<(Address, U
     let network = NetworkParams {
         funded,
         gas_limit,
-        // Tools ask for the gas of a whole block where they know a development network.
+        // Tools request a whole block's gas for a transaction when they detect a development network.
         transaction_gas_limit: gas_limit.min(params::TRANSACTION_GAS_LIMIT_MAX),
-        // What paces blocks here is the command line; the genesis says the same for all periods, so that a kept data
-        // directory opens with another one.
+        // The command line controls block timing. The genesis omits it so that a data directory can be reopened with
+        // another period.
         block_period_ms: 0,
         empty_block_period_ms: 0,
         precompiles: PrecompileActivations::all_from_genesis(),
@@ -128,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn the_accounts_are_those_of_every_development_tool() {
+    fn accounts_match_other_development_tools() {
         let accounts = network(2).accounts;
         assert_eq!(accounts[0].address().to_string(), "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
         assert_eq!(accounts[1].address().to_string(), "0x70997970C51812dc3A010C7d01b50e0d17dc79C8");
     }
 
     #[test]
-    fn the_validator_can_vote() {
+    fn validator_is_funded() {
         let network = network(1);
         let validator = network.spec.genesis().alloc.get(&network.validator.address()).unwrap();
         assert!(validator.balance > U256::ZERO);
@@ -143,11 +147,11 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_is_the_same_each_time_and_reads_back_from_its_file() {
-        let (one, two) = (network(1), network(1));
-        assert_eq!(one.spec.genesis_hash(), two.spec.genesis_hash());
-        let read = ChainSpec::from_json("genesis.json", &one.genesis_json).unwrap();
-        assert_eq!(read.genesis_hash(), one.spec.genesis_hash());
+    fn genesis_is_deterministic_and_round_trips() {
+        let (first, second) = (network(1), network(1));
+        assert_eq!(first.spec.genesis_hash(), second.spec.genesis_hash());
+        let read = ChainSpec::from_json("genesis.json", &first.genesis_json).unwrap();
+        assert_eq!(read.genesis_hash(), first.spec.genesis_hash());
         assert_eq!(read.chain_id(), 1337);
     }
 }

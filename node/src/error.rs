@@ -1,4 +1,4 @@
-//! Errors of this crate.
+//! The error type of the node and the CLI.
 use alloy_primitives::B256;
 use pervade_chainspec::ChainSpecError;
 use pervade_client::{ClientError, KeyError, outbox::OutboxError};
@@ -11,279 +11,284 @@ use pervade_storage::StorageError;
 use pervade_txpool::PoolError;
 use std::path::PathBuf;
 
-/// Why a command fails or a node stops.
+/// An error that fails a command or stops a node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The configuration file cannot be used.
+    /// The configuration file is unreadable or invalid.
     #[error("configuration file {}: {reason}", file.display())]
     ConfigFile {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// What is wrong, with line and key.
+        /// The problem, with its line and key.
         reason: String,
     },
-    /// A setting is out of range or contradicts another.
+    /// A setting is out of range or conflicts with another.
     #[error("--{setting}: {reason}")]
     Setting {
-        /// The flag's name without dashes, which is also the key of the file.
+        /// The flag's name without the leading dashes, which is also its configuration key.
         setting: &'static str,
-        /// What is wrong and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// An argument without a flag cannot be used.
+    /// A positional argument is invalid.
     #[error("{name}: {reason}")]
     Argument {
-        /// As the command's help calls it.
+        /// The argument's name in the command's help.
         name: &'static str,
-        /// What is wrong and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// The chain's genesis is refused.
+    /// The genesis is invalid.
     #[error(transparent)]
     ChainSpec(#[from] ChainSpecError),
-    /// The chain cannot be run by this version in this role.
-    #[error("this chain cannot be run: {reason}")]
+    /// This version cannot run the chain in the requested role.
+    #[error("cannot run this chain: {reason}")]
     Chain {
-        /// What is wrong and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// A keystore or password file cannot be used.
+    /// A keystore or password file is invalid.
     #[error("{}: {field}: {reason}", file.display())]
     Key {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// The JSON path in it, or what was being done.
+        /// The JSON path of the invalid field, or the purpose of the file.
         field: String,
-        /// What is wrong.
+        /// The problem.
         reason: String,
     },
-    /// A model, a mapping or a payload is refused.
+    /// A model, mapping or payload is invalid.
     #[error("{}: {reason}", file.display())]
     Mapping {
-        /// The file, or the payload as it was given.
+        /// The path of the file, or the payload as the user specified it.
         file: PathBuf,
-        /// Where in it, and what is wrong.
+        /// The location and description of the problem.
         reason: String,
     },
-    /// The process may not open as many files as a node needs.
+    /// The open file limit is too low for a node.
     #[error(
-        "a node needs {needed} open files, but may have {files}: raise the hard limit (`ulimit -Hn`, systemd's LimitNOFILE)"
+        "a node needs {needed} open files, but the limit is {files}: raise the hard limit (`ulimit -Hn`, or \
+         LimitNOFILE in systemd)"
     )]
-    Files {
-        /// What it may have.
+    OpenFileLimit {
+        /// The current limit.
         files: u64,
-        /// What it needs.
+        /// The required limit.
         needed: u64,
     },
     /// A file cannot be read or written.
     #[error("cannot {action} {}: {source}", path.display())]
     File {
-        /// `read`, `write`, ...
+        /// The failed operation, such as `read` or `write`.
         action: &'static str,
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// A file of blocks is not what it should be.
+    /// A file of RLP-encoded blocks is malformed.
     #[error("{file}: malformed at byte {offset} (block record {record}): {reason}")]
     ChainFile {
-        /// The file's name, `-` for standard input.
+        /// The file name, or `-` for standard input.
         file: String,
-        /// Where the record begins, or where reading stopped.
+        /// The byte offset of the record, or the offset at which reading stopped.
         offset: u64,
-        /// Position of the record in the file, from 0.
+        /// The zero-based index of the record.
         record: u64,
-        /// What is wrong.
+        /// The problem.
         reason: String,
     },
-    /// A file of a snapshot is not what it should be.
+    /// A snapshot file is malformed or fails verification.
     #[error("{file}: record at byte {offset}: {reason}")]
     SnapshotFile {
-        /// The file's name.
+        /// The file name.
         file: String,
-        /// Where the record begins.
+        /// The byte offset of the record.
         offset: u64,
-        /// What is wrong, and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// A block breaks a rule.
+    /// A block is invalid.
     #[error("block {number} ({hash}) is invalid: {source}")]
     Block {
-        /// Its number.
+        /// The block number.
         number: u64,
-        /// Its hash.
+        /// The block hash.
         hash: B256,
-        /// Field and reason. Boxed: every result would be as large as it is.
+        /// The validation error. It is boxed to keep `NodeError` small.
         source: Box<BlockError>,
     },
-    /// Nothing shows that a block was decided.
-    #[error("block {number} ({hash}) is not proved: {reason}")]
-    Unproved {
-        /// Its number.
+    /// A block has no valid commit certificate.
+    #[error("cannot verify that block {number} ({hash}) is final: {reason}")]
+    Unverified {
+        /// The block number.
         number: u64,
-        /// Its hash.
+        /// The block hash.
         hash: B256,
-        /// What is missing or does not hold.
+        /// The missing or invalid part of the proof.
         reason: String,
     },
     /// A block could not be built.
     #[error("cannot propose block {number}: {source}")]
     Propose {
-        /// Its number.
+        /// The block number.
         number: u64,
-        /// Why.
+        /// The underlying error.
         source: Box<BlockError>,
     },
-    /// The database failed or is damaged.
+    /// The database failed or is corrupt.
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
-    /// `pervade db check` found damage.
-    #[error("the data directory has {problems} problems: restore it from a copy, or import its chain again")]
-    DamagedDirectory {
-        /// How many, counted to a limit.
+    /// `pervade datadir check` found corruption.
+    #[error("the data directory has {problems} problems: restore it from a backup, or import its chain again")]
+    CorruptDataDir {
+        /// The number of problems, up to a reporting limit.
         problems: usize,
     },
-    /// Content that the state names is missing or damaged, and there is nobody to fetch it from.
+    /// Blobs that the state references are missing or corrupt, and could not be downloaded from peers.
     #[error(
-        "{missing} values that the state names are missing or damaged: restore the data directory from a copy, or import \
-         its chain again; a node with peers fetches them when it starts"
+        "{missing} blobs are missing or corrupt: restore the data directory from a backup, or import its chain again; \
+         a node with peers downloads them at startup"
     )]
-    MissingContent {
-        /// How many, counted to a limit.
+    MissingBlobs {
+        /// The number of affected blobs, up to a reporting limit.
         missing: usize,
     },
     /// The transaction pool failed.
     #[error("transaction pool: {0}")]
     Pool(#[from] PoolError),
-    /// The network cannot start.
+    /// The peer-to-peer network failed to start.
     #[error("network: {0}")]
     Network(#[from] NetworkError),
-    /// The files of agreement cannot be used, or a key or set is wrong.
+    /// The consensus files are unusable, or a key or validator set is invalid.
     #[error("consensus: {0}")]
     Consensus(Box<ConsensusError>),
-    /// The validator's key has signed what its record does not know of.
+    /// The validator's key has signed a block that the local sign state does not record.
     #[error(
-        "block {height} is signed by this validator's key, but its signing record ends at height {recorded}: another \
-         process signs with this key, or an old copy of data/consensus was put back. Stop the other process; if there \
-         is none, remove the whole data directory and start again"
+        "block {height} is signed by this validator's key, but its sign state ends at height {recorded}: another \
+         process is signing with this key, or data/consensus was restored from an old backup. Stop the other process. \
+         If there is none, remove the whole data directory and restart"
     )]
-    KeyElsewhere {
-        /// Number of the block.
+    Doppelganger {
+        /// The number of the signed block.
         height: u64,
-        /// Height of the last signature that the record knows.
+        /// The height of the last signature in the sign state.
         recorded: u64,
     },
-    /// The gateway's configuration cannot be used.
+    /// The gateway's configuration is invalid.
     #[error("gateway: {0}")]
     Gateway(Box<GatewayError>),
     /// The arguments of a contract call are invalid, or the call fails.
     #[error("{reason}")]
     Call {
-        /// What is wrong and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// A device cannot sign, has no link, or does not believe a node.
+    /// A device failed to sign, connect, or verify a node's response.
     #[error("device: {0}")]
     Device(Box<OutboxError>),
-    /// Another node does not answer as it should.
+    /// A request to a remote node failed.
     #[error("{url}: {reason}")]
     Remote {
-        /// The node.
+        /// The node's URL.
         url: String,
-        /// What is wrong.
+        /// The problem.
         reason: String,
     },
-    /// A child process cannot be kept running.
-    #[error("{name} ended {reason}")]
+    /// A child process exited and cannot be restarted.
+    #[error("{name} exited {reason}")]
     Child {
-        /// Which.
+        /// The name of the process.
         name: String,
-        /// How, and what it said.
+        /// The exit status and the last output.
         reason: String,
     },
     /// A server cannot listen.
-    #[error("cannot serve {what}: {source}{}", cure(source))]
+    #[error("cannot serve {what}: {source}{}", bind_hint(source))]
     Serve {
-        /// Which server, and its settings.
+        /// The server and the flags that configure it.
         what: String,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The node was asked to stop before it had begun.
+    /// The node was shut down before it finished starting.
     #[error("stopped while waiting for {waiting_for}")]
     Interrupted {
-        /// What had not come.
+        /// The resource that the node was waiting for.
         waiting_for: &'static str,
     },
-    /// A part of the node ended that never should.
+    /// A component of the node stopped unexpectedly.
     #[error("{part} stopped unexpectedly: {reason}")]
     Stopped {
-        /// Which.
+        /// The name of the component.
         part: &'static str,
-        /// Why.
+        /// The cause.
         reason: String,
     },
 }
 
 impl NodeError {
-    /// The process's exit code: 1 for what the operator can put right (settings, files, blocks), 3 for a failed disk or
-    /// damaged data, 4 for what a new start may heal: the host had too little of something or not yet an address, or a part
-    /// of the node ended. (2 is clap's, for a wrong command line.)
+    /// Returns the process exit code for this error.
+    ///
+    /// | Code | Meaning |
+    /// |---|---|
+    /// | 1 | Invalid input that the operator can fix, such as settings, files or blocks. |
+    /// | 2 | An invalid command line. Only clap uses this code. |
+    /// | 3 | A disk failure or corrupt data. |
+    /// | 4 | A failure that a restart may fix: an exhausted resource, an address that is not assigned yet, or a stopped component. |
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Serve { .. } | Self::Network(_) if self.to_string().contains(ADDRESS_MISSING) => 4,
             _ if !self.is_fatal() => 1,
             Self::Stopped { .. } => 4,
-            error if is_shortage(&error.to_string()) => 4,
+            error if is_resource_exhausted(&error.to_string()) => 4,
             _ => 3,
         }
     }
 
-    /// The disk or the data on it can no longer be trusted, or a part of the node is gone.
+    /// Returns whether the disk or its data can no longer be trusted, or a component of the node has stopped.
     pub fn is_fatal(&self) -> bool {
         match self {
             Self::Storage(error) => error.is_fatal(),
             Self::Pool(error) => error.is_fatal(),
             Self::Block { source, .. } => matches!(&**source, BlockError::Storage(error) if error.is_fatal()),
-            Self::Consensus(error) => matches!(**error, ConsensusError::File { .. } | ConsensusError::RecordBroken),
-            Self::Propose { .. }
-            | Self::Stopped { .. }
-            | Self::DamagedDirectory { .. }
-            | Self::MissingContent { .. } => true,
+            Self::Consensus(error) => matches!(**error, ConsensusError::File { .. } | ConsensusError::WriteFailed),
+            Self::Propose { .. } | Self::Stopped { .. } | Self::CorruptDataDir { .. } | Self::MissingBlobs { .. } => {
+                true
+            }
             _ => false,
         }
     }
 
-    /// Whoever read what was written has gone.
+    /// Returns whether a write failed because the reader closed the pipe.
     pub fn is_closed_pipe(&self) -> bool {
         matches!(self, Self::File { source, .. } if source.kind() == std::io::ErrorKind::BrokenPipe)
     }
 
-    /// For `map_err`: a failed action on a file.
-    pub(crate) fn file(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Self {
+    /// Returns a closure for `map_err` that wraps an I/O error with the action and the path.
+    pub fn file(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Self {
         let path = path.into();
         move |source| Self::File { action, path, source }
     }
 }
 
-/// A host says so of an address that it does not have: a tunnel or a lease may bring it soon after the host has started.
+/// The message for `EADDRNOTAVAIL`. A VPN tunnel or DHCP lease may assign the address shortly after boot.
 const ADDRESS_MISSING: &str = "Cannot assign requested address";
 
-/// What to do about a server that cannot listen.
-fn cure(source: &std::io::Error) -> &'static str {
+/// Returns a hint for fixing a failed bind.
+fn bind_hint(source: &std::io::Error) -> &'static str {
     match source.kind() {
-        std::io::ErrorKind::AddrInUse => ": end the process that has this port, or name another",
-        std::io::ErrorKind::AddrNotAvailable => ": this host does not have the address, or not yet",
+        std::io::ErrorKind::AddrInUse => ": stop the process that uses this port, or choose another port",
+        std::io::ErrorKind::AddrNotAvailable => ": the address is not assigned to this host, or not yet",
         _ => "",
     }
 }
 
-/// Whether a failure says that the host had none left of something, in the words of the C library, which RocksDB passes on.
-fn is_shortage(failure: &str) -> bool {
+/// Returns whether an error message reports an exhausted resource. RocksDB passes these C library messages on as text.
+fn is_resource_exhausted(failure: &str) -> bool {
     ["Too many open files", "No space left on device", "Disk quota exceeded", "Cannot allocate memory"]
         .iter()
-        .any(|shortage| failure.contains(shortage))
+        .any(|message| failure.contains(message))
 }
 
 impl From<ConsensusError> for NodeError {
@@ -321,12 +326,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_small_enough_to_be_in_every_result() {
+    fn error_stays_small() {
         assert!(size_of::<NodeError>() < 128, "{} bytes", size_of::<NodeError>());
     }
 
     #[test]
-    fn failed_disks_and_wrong_input_have_different_exit_codes() {
+    fn disk_failure_and_invalid_input_have_different_exit_codes() {
         let stopped = || StorageError::Stopped { reason: "IO error: Input/output error".into() };
         assert_eq!(NodeError::Storage(stopped()).exit_code(), 3);
         let block = |source| NodeError::Block { number: 1, hash: B256::ZERO, source: Box::new(source) };
@@ -336,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_start_may_heal_is_no_failed_disk() {
+    fn transient_failures_exit_with_4() {
         for error_number in [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE, rustix::io::Errno::NOSPC] {
             let reason = format!("IO error: While open a file: {}", std::io::Error::from(error_number));
             assert_eq!(NodeError::Storage(StorageError::Stopped { reason }).exit_code(), 4, "{error_number:?}");

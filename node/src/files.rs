@@ -1,47 +1,48 @@
-//! Open files: how many the process may have, and who gets them.
+//! Budgets the process's file descriptors.
 //!
-//! A socket is a file too. Whoever opens connections must not take the one that the database needs for its next log: what
-//! storage and consensus may need is set aside, and clients share the rest.
+//! Sockets count against the open file limit, so clients could otherwise use up the descriptor that the database needs
+//! for its next log file. The descriptors for storage and consensus are reserved, and clients share the rest.
 use crate::{NodeError, metrics};
 use pervade_p2p::limits::{CONNECTIONS_PENDING_IN_MAX, CONNECTIONS_PENDING_OUT_MAX};
 use pervade_rpc::limits::CONNECTIONS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Files that RocksDB may hold open: enough for some 100 GB.
+/// The maximum number of files that RocksDB keeps open. It is enough for about 100 GB.
 pub const DATABASE_FILES_MAX: i32 = 512;
-/// The pool's journal, the signing record, files that are written anew, a gateway's brokers, the runtime's own.
+/// The descriptors reserved for the pool's journal, the sign state, temporary files, gateway connections and the async
+/// runtime.
 const OTHER_FILES: usize = 96;
-/// More are not asked for, whatever the system allows.
+/// The highest limit that the node requests, even if the system allows more.
 const FILES_MAX: u64 = 65_536;
-/// What clients get at least, or the node does not start.
+/// The minimum number of descriptors for clients. The node does not start with fewer.
 const CLIENTS_MIN: u64 = 16;
 
-/// Raises this process's soft limit of open files as far as its hard limit allows.
+/// Raises the soft limit on open files as far as the hard limit allows.
 ///
 /// # Errors
-/// The hard limit leaves nothing for clients.
+/// Returns an error if the limit leaves too few descriptors for clients.
 pub fn raise_limit(peers_max: usize) -> Result<(), NodeError> {
     let limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(FILES_MAX).min(FILES_MAX);
     if limit.current.is_some_and(|current| current < wanted) {
-        // Where it is refused, the limit stays as it is, and is judged below.
+        // If this fails, the old limit stays in effect and is checked below.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum });
     }
-    let (files, needed) = (limit_now(), reserved(peers_max).saturating_add(CLIENTS_MIN));
-    if files < needed { Err(NodeError::Files { files, needed }) } else { Ok(()) }
+    let (files, needed) = (current_limit(), reserved(peers_max).saturating_add(CLIENTS_MIN));
+    if files < needed { Err(NodeError::OpenFileLimit { files, needed }) } else { Ok(()) }
 }
 
-/// Sockets that clients may have, all together.
+/// Returns the total number of sockets available to clients.
 pub fn for_clients(peers_max: usize) -> u32 {
-    let left = limit_now().saturating_sub(reserved(peers_max)).max(CLIENTS_MIN);
+    let left = current_limit().saturating_sub(reserved(peers_max)).max(CLIENTS_MIN);
     u32::try_from(left).unwrap_or(u32::MAX).min(CONNECTIONS_MAX)
 }
 
-fn limit_now() -> u64 {
+fn current_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// For the database, the network between nodes, the metrics page, and all else.
+/// Returns the number of descriptors reserved for the database, peers, the metrics server and other files.
 fn reserved(peers_max: usize) -> u64 {
     let network = peers_max.saturating_add(CONNECTIONS_PENDING_IN_MAX + CONNECTIONS_PENDING_OUT_MAX);
     let files = u64::try_from(network.saturating_add(OTHER_FILES)).unwrap_or(u64::MAX);
@@ -53,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_usual_limit_of_a_process_is_enough() {
+    fn default_limit_of_1024_is_enough() {
         assert!(reserved(pervade_p2p::PEERS_MAX_DEFAULT) + 128 <= 1_024);
     }
 }

@@ -1,9 +1,10 @@
-//! The gateway inside a node: the same service as the one that stands alone, with a way to the node that is not a socket.
-use crate::{NodeError, answers::Answers, config::GatewaySettings, shutdown::Shutdown};
+//! The embedded gateway. It runs the same service as the standalone gateway, but calls the node in-process instead of
+//! over a socket.
+use crate::{NodeError, config::GatewaySettings, responses::ResponsePool, shutdown::Shutdown};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_gateway::{
     Bindings, GatewayConfig, GatewayError, SystemResolver,
-    service::{Gateway, NodeRpc, StatusBoard, result},
+    service::{Gateway, NodeRpc, StatusBoard, decode_response},
 };
 use pervade_rpc::{GatewayView, LocalCalls};
 use pervade_storage::ExecutedBlock;
@@ -18,26 +19,27 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// A gateway that is to run: what it may reach, and its account.
+/// The protocol bindings and account of a gateway that has not started yet.
 pub struct GatewayRole {
-    /// Its ways to things.
+    /// The protocol bindings.
     pub bindings: Bindings,
-    /// Key of its account.
+    /// The key of the gateway's account.
     pub key: PrivateKeySigner,
 }
 
 impl GatewayRole {
-    /// Reads what the settings name; `None` if they name no gateway. `dev` is the account that a development network has for it.
+    /// Loads the gateway's configuration and key, or returns `None` if the gateway is disabled. `dev` is the default
+    /// account on a development network.
     ///
     /// # Errors
-    /// A file cannot be read, or there is no key.
+    /// Returns an error if a file cannot be read or no key is configured.
     pub fn read(settings: &GatewaySettings, dev: Option<PrivateKeySigner>) -> Result<Option<Self>, NodeError> {
-        if !settings.is_wanted() {
+        if !settings.is_enabled() {
             return Ok(None);
         }
         let missing = || NodeError::Setting {
             setting: "gateway.key",
-            reason: "is missing: a gateway signs what it reports with the key of its account".into(),
+            reason: "is required: the gateway signs its reports with this key".into(),
         };
         let key = match &settings.key {
             Some(key) => crate::keys::read_keystore(key, &crate::keys::read_password(settings.password.as_deref())?)?,
@@ -47,29 +49,29 @@ impl GatewayRole {
     }
 }
 
-/// The bindings that a configuration file allows, and to these addresses.
+/// Creates the protocol bindings from a configuration file and additional allowed URLs.
 ///
 /// # Errors
-/// The file cannot be used, or an address is none.
+/// Returns an error if the file or a URL is invalid.
 pub fn bindings(file: Option<&Path>, allow: &[String]) -> Result<Bindings, NodeError> {
-    let refused = |error| NodeError::Gateway(Box::new(error));
-    let mut config = file.map(GatewayConfig::read).transpose().map_err(refused)?.unwrap_or_default();
+    let invalid = |error| NodeError::Gateway(Box::new(error));
+    let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
     for url in allow {
-        config.allow_url(url).map_err(refused)?;
+        config.allow_url(url).map_err(invalid)?;
     }
-    Bindings::new(config, SystemResolver).map_err(refused)
+    Bindings::new(config, SystemResolver).map_err(invalid)
 }
 
-/// What a node shows of its gateway.
-pub struct Shown(pub StatusBoard);
+/// Exposes the embedded gateway's status to the JSON-RPC server.
+pub struct GatewayStatusView(pub StatusBoard);
 
-impl GatewayView for Shown {
+impl GatewayView for GatewayStatusView {
     fn status(&self) -> Value {
         serde_json::to_value(self.0.get()).unwrap_or_default()
     }
 }
 
-/// The node, seen from inside.
+/// An in-process connection to the node.
 struct LocalNode {
     calls: LocalCalls,
     news: Arc<Notify>,
@@ -78,38 +80,38 @@ struct LocalNode {
 #[async_trait::async_trait]
 impl NodeRpc for LocalNode {
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
-        let answer = self.calls.call(method, &params).await;
-        let answer = answer.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?;
-        result(method, &answer)
+        let response = self.calls.call(method, &params).await;
+        let response = response.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?;
+        decode_response(method, &response)
     }
 
-    async fn news(&self) {
+    async fn wait_for_activity(&self) {
         self.news.notified().await;
     }
 }
 
-/// A gateway that runs inside a node.
+/// A handle to the running embedded gateway.
 pub struct RunningGateway {
-    /// Ends with the shutdown.
+    /// The gateway's task, which ends on shutdown.
     pub task: JoinHandle<()>,
-    /// Takes other ways to things. The gateway begins anew with them, and asks the chain what is open, as after a start.
+    /// Sends new protocol bindings. The gateway restarts with them and reloads the open requests from the chain.
     pub bindings: mpsc::Sender<Bindings>,
 }
 
-/// Starts the gateway; it ends with the shutdown.
+/// Starts the gateway, which runs until shutdown.
 pub fn start(
     role: GatewayRole,
     calls: LocalCalls,
-    answers: &Answers,
+    responses: &ResponsePool,
     heads: &broadcast::Sender<ExecutedBlock>,
     status: StatusBoard,
     shutdown: Shutdown,
 ) -> RunningGateway {
-    let news = answers.news.clone();
+    let news = responses.new_response.clone();
     let node = Arc::new(LocalNode { calls, news: news.clone() });
     tracing::info!(account = %role.key.address(), "gateway started");
     let mut heads = heads.subscribe();
-    let (bindings, mut others) = mpsc::channel(1);
+    let (bindings, mut updates) = mpsc::channel(1);
     let task = tokio::spawn(async move {
         let work = async {
             let mut bindings = role.bindings;
@@ -117,18 +119,18 @@ pub fn start(
                 let gateway = Gateway::new(node.clone(), bindings, role.key.clone(), status.clone());
                 tokio::select! {
                     () = Box::pin(gateway.run()) => return,
-                    Some(other) = others.recv() => bindings = other,
+                    Some(updated) = updates.recv() => bindings = updated,
                 }
             }
         };
         let announce = async {
-            // However many blocks were missed: there is news.
+            // A lagging receiver also means that there are new blocks.
             while !matches!(heads.recv().await, Err(RecvError::Closed)) {
                 news.notify_one();
             }
         };
         tokio::select! {
-            () = shutdown.begun() => {}
+            () = shutdown.triggered() => {}
             () = announce => {}
             () = work => {}
         }

@@ -1,6 +1,7 @@
-//! What `/health` and `/ready` answer.
+//! The `/health` and `/ready` probes.
 //!
-//! *Healthy*: the process works; restart it if not. *Ready*: it answers for the chain's head; send it clients.
+//! A node is *healthy* if it has had no fatal error. An unhealthy node should be restarted. A node is *ready* if it is
+//! synced and can serve clients.
 use crate::{cluster::LocalView, shutdown::Shutdown};
 use pervade_rpc::Probe;
 use pervade_storage::Storage;
@@ -9,7 +10,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-/// State that the probes report. Clones share it.
+/// The state that the probes report. Clones share it.
 #[derive(Clone)]
 pub struct Health {
     storage: Storage,
@@ -20,39 +21,40 @@ pub struct Health {
 }
 
 impl Health {
-    /// Not yet serving. `view` is that of a node with a network.
+    /// Creates the state of a node that is not serving yet. `view` is `None` if the node has no peer-to-peer network.
     pub fn new(storage: Storage, shutdown: Shutdown, view: Option<Arc<LocalView>>) -> Self {
         Self { storage, shutdown, view, failed: Arc::default(), serving: Arc::default() }
     }
 
-    /// The servers are bound.
+    /// Records that the servers are listening.
     pub fn set_serving(&self) {
         self.serving.store(true, Ordering::Relaxed);
     }
 
-    /// A fatal error happened: the node is about to stop.
+    /// Records a fatal error. The node is about to stop.
     pub fn set_failed(&self) {
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// No fatal error happened.
+    /// Returns whether the node has had no fatal error.
     pub fn is_healthy(&self) -> bool {
         !self.failed.load(Ordering::Relaxed)
     }
 
-    /// Healthy, serving, in step with its peers, in a network that decides, and not stopping.
+    /// Returns whether the node is healthy, serving and synced, consensus is not stalled, and no shutdown is in
+    /// progress.
     pub fn is_ready(&self) -> bool {
         let behind = self.view.as_ref().is_some_and(|view| view.is_behind() || view.stall().is_some());
-        self.is_healthy() && self.serving.load(Ordering::Relaxed) && !behind && !self.shutdown.has_begun()
+        self.is_healthy() && self.serving.load(Ordering::Relaxed) && !behind && !self.shutdown.is_triggered()
     }
 
-    /// What the JSON-RPC servers answer at `/health`.
+    /// Returns the `/health` probe for the JSON-RPC servers.
     pub fn healthy_probe(&self) -> Probe {
         let health = self.clone();
         Probe::new(move || health.check(health.is_healthy()))
     }
 
-    /// What the JSON-RPC servers answer at `/ready`.
+    /// Returns the `/ready` probe for the JSON-RPC servers.
     pub fn ready_probe(&self) -> Probe {
         let health = self.clone();
         Probe::new(move || health.check(health.is_ready()))
@@ -62,7 +64,8 @@ impl Health {
         if ok { Ok(()) } else { Err(self.describe(false)) }
     }
 
-    /// The probe's body: a JSON object with the state, the head, and what is waited for if no block is decided.
+    /// Returns the probe's response body: a JSON object with the status, the head block and, if consensus is stalled,
+    /// the reason.
     pub fn describe(&self, ok: bool) -> String {
         let head = self.storage.head();
         let status = if ok { "ok" } else { "unavailable" };

@@ -1,7 +1,8 @@
-//! The node: command line, configuration, ledger, block production, and the wiring of all other crates.
+//! The Pervade node as a library: configuration, ledger, block production, snapshots, and the wiring of all other
+//! crates.
 //!
 //! ```text
-//!   main ──► cli ──► commands ──► config
+//!                      config
 //!                        │
 //!                        ▼
 //!    rpc ◄──────────  service  ──────► metrics, health
@@ -10,27 +11,26 @@
 //!   txpool ─────────► producer ──► ledger ──► storage
 //!     ▲       (development node)     ▲
 //!     ├────────────► cluster ────────┘
-//!     │     (all else: consensus, p2p) ◄──► answers
+//!     │          (consensus, p2p) ◄──► responses
 //!     └── gateway ──► things
 //! ```
 //!
-//! - A block is announced after it is durable, never before.
-//! - Any failed write ends the process with a message and exit code 3; nothing is tried again on a disk that failed.
-//! - Clients never get the files that storage and consensus need.
-//! - The ledger knows no clock and no network: whoever decides blocks drives it.
+//! # Invariants
+//! - A block is announced only after it is durable.
+//! - A failed write stops the node with a fatal error (exit code 3). Writes to a failed disk are never retried.
+//! - Clients cannot use up the file descriptors that storage and consensus need.
+//! - The ledger has no clock and no network. The block producer, an import or consensus drives it.
 //!
-//! What it does not do: it has no rules of its own about blocks (`evm-ext`), state (`storage`) or transactions
-//! (`txpool`), and does not know how validators agree (`consensus`) or how peers are reached (`p2p`).
+//! # Non-goals
+//! This crate does not define the rules for blocks (`evm-ext`), state (`storage`) or transactions (`txpool`), and it
+//! does not implement consensus (`consensus`) or peer transport (`p2p`). It never exits the process. The `pervade`
+//! binary and its commands are in `pervade-cli`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod account;
-mod answers;
+pub mod blobs;
 pub mod bootstrap;
-pub mod cli;
 pub mod cluster;
-pub mod commands;
 pub mod config;
-pub mod content;
 pub mod datadir;
 pub mod dev;
 mod error;
@@ -42,23 +42,20 @@ pub mod ledger;
 pub mod logging;
 pub mod metrics;
 pub mod observer;
-pub mod output;
 pub mod pacing;
 pub mod producer;
 pub mod reload;
-pub mod remote;
-pub mod rlp_chain;
+mod responses;
 pub mod service;
 pub mod shutdown;
 pub mod signer;
 pub mod snapshot;
-pub mod testnet;
 mod tls;
 
 pub use error::NodeError;
 pub use service::OpenedChain;
 
-/// `web3_clientVersion`: name, version and platform.
+/// Returns the name, version and platform that `web3_clientVersion` reports.
 pub fn client_version() -> String {
     format!("pervade/v{}/{}-{}", env!("CARGO_PKG_VERSION"), std::env::consts::OS, std::env::consts::ARCH)
 }

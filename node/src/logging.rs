@@ -1,4 +1,4 @@
-//! Log lines: text or JSON, to standard error or a file that can be opened anew, as much of them as is asked for now.
+//! Logging as text or JSON, to standard error or a file. The file can be reopened and the level changed at runtime.
 use crate::{
     NodeError,
     config::{LogConfig, LogFormat},
@@ -12,16 +12,16 @@ use std::{
 };
 use tracing_subscriber::{EnvFilter, fmt::writer::BoxMakeWriter, reload::Handle};
 
-/// The process's log file, if it has one.
+/// The process's log file, if one is configured.
 static LOG_FILE: OnceLock<LogFile> = OnceLock::new();
 
-/// Replaces what the process's subscriber lets through.
+/// Replaces the filter of the global subscriber.
 static FILTER: OnceLock<Box<dyn Fn(EnvFilter) -> bool + Send + Sync>> = OnceLock::new();
 
-/// Names of levels, as filters have them.
+/// The level names that filter directives accept.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// A log file. Clones write to the same.
+/// A log file. Clones write to the same file.
 #[derive(Clone)]
 struct LogFile {
     path: PathBuf,
@@ -33,7 +33,7 @@ impl LogFile {
         Ok(Self { path: path.to_owned(), file: Arc::new(Mutex::new(append(path)?)) })
     }
 
-    /// Goes on in the file that has the name now. Without one it goes on in the old file.
+    /// Reopens the path. On failure, writes continue to go to the old file.
     fn reopen(&self) -> Result<(), NodeError> {
         *self.file.lock() = append(&self.path)?;
         Ok(())
@@ -54,75 +54,76 @@ fn append(path: &Path) -> Result<File, NodeError> {
     OpenOptions::new().create(true).append(true).open(path).map_err(NodeError::file("open", path))
 }
 
-/// Opens the log file anew, after somebody has moved it away. `false`: there is none.
+/// Reopens the log file after log rotation. Returns `false` if no log file is configured.
 ///
 /// # Errors
-/// It cannot be opened; lines still go to the old file.
+/// Returns an error if the file cannot be opened. Logs then continue to go to the old file.
 pub fn reopen() -> Result<bool, NodeError> {
     LOG_FILE.get().map_or(Ok(false), |file| file.reopen().map(|()| true))
 }
 
-/// Installs the process's log subscriber. `RUST_LOG` overrides `verbosity`, `quiet` limits it to warnings.
+/// Installs the global log subscriber. `RUST_LOG` overrides `verbosity`, and `config.quiet` limits the output to
+/// warnings and errors.
 ///
 /// # Errors
-/// The log file cannot be opened; `RUST_LOG` is malformed.
+/// Returns an error if the log file cannot be opened or `RUST_LOG` is malformed.
 pub fn init(config: &LogConfig, verbosity: u8) -> Result<(), NodeError> {
     let filter = filter(config.quiet, verbosity)?;
-    let (writer, colours) = match &config.file {
+    let (writer, colors) = match &config.file {
         Some(path) => {
             let file = LogFile::open(path)?;
-            // A second call (tests) leaves the first file in place.
+            // A second call, as in tests, keeps the first file.
             let _ = LOG_FILE.set(file.clone());
             (BoxMakeWriter::new(move || file.clone()), false)
         }
         None => (BoxMakeWriter::new(io::stderr), io::stderr().is_terminal()),
     };
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).with_ansi(colours);
-    // A second call (tests) leaves the first subscriber in place.
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).with_ansi(colors);
+    // A second call, as in tests, keeps the first subscriber.
     match config.format {
         LogFormat::Text => {
-            let lines = lines.with_target(verbosity > 3).with_filter_reloading();
-            let handle = lines.reload_handle();
-            if lines.try_init().is_ok() {
-                remember(handle);
+            let builder = builder.with_target(verbosity > 3).with_filter_reloading();
+            let handle = builder.reload_handle();
+            if builder.try_init().is_ok() {
+                store_reload_handle(handle);
             }
         }
         LogFormat::Json => {
-            let lines = lines.json().flatten_event(true).with_filter_reloading();
-            let handle = lines.reload_handle();
-            if lines.try_init().is_ok() {
-                remember(handle);
+            let builder = builder.json().flatten_event(true).with_filter_reloading();
+            let handle = builder.reload_handle();
+            if builder.try_init().is_ok() {
+                store_reload_handle(handle);
             }
         }
     }
     Ok(())
 }
 
-fn remember<S: 'static>(handle: Handle<EnvFilter, S>) {
-    // There is one subscriber, so this is the first call.
+fn store_reload_handle<S: 'static>(handle: Handle<EnvFilter, S>) {
+    // Only one subscriber can be installed, so this is the first call.
     let _ = FILTER.set(Box::new(move |filter| handle.reload(filter).is_ok()));
 }
 
-/// Logs as much as these settings say, from now on.
+/// Applies the log level of these settings to the running process.
 ///
 /// # Errors
-/// `RUST_LOG` is malformed.
+/// Returns an error if `RUST_LOG` is malformed.
 pub fn apply(config: &LogConfig, verbosity: u8) -> Result<(), NodeError> {
     replace(filter(config.quiet, verbosity)?);
     Ok(())
 }
 
-/// Logs as much as an operator says: 0 to 5, a level's name, or filters such as `info,pervade_p2p=debug`.
+/// Sets the log level from a number (0 to 5), a level name, or filter directives such as `info,pervade_p2p=debug`.
 ///
 /// # Errors
-/// It is none of these.
+/// Returns an error if `text` has none of these forms.
 pub fn set_level(text: &str) -> Result<(), String> {
     let directives = match text.parse::<u8>() {
         Ok(verbosity @ 0..=5) => directives(false, verbosity),
         _ if text.contains('=') || LEVELS.contains(&text) => text,
         _ => {
             return Err(format!(
-                "`{text}` is no level: 0 to 5, {}, or filters such as info,pervade_p2p=debug",
+                "`{text}` is not a log level: use 0 to 5, {}, or filters such as info,pervade_p2p=debug",
                 LEVELS.join(", ")
             ));
         }
@@ -141,17 +142,17 @@ fn filter(quiet: bool, verbosity: u8) -> Result<EnvFilter, NodeError> {
     if let Ok(directives) = std::env::var("RUST_LOG")
         && !directives.is_empty()
     {
-        let wrong = |e: tracing_subscriber::filter::ParseError| NodeError::Setting {
+        let invalid = |e: tracing_subscriber::filter::ParseError| NodeError::Setting {
             setting: "verbosity",
             reason: format!("RUST_LOG is malformed: {e}"),
         };
-        return EnvFilter::try_new(directives).map_err(wrong);
+        return EnvFilter::try_new(directives).map_err(invalid);
     }
     Ok(EnvFilter::new(directives(quiet, verbosity)))
 }
 
 fn directives(quiet: bool, verbosity: u8) -> &'static str {
-    // Libraries below us are of interest only to those who look for everything.
+    // Dependencies log less than Pervade's own crates, except at the highest verbosity.
     match (quiet, verbosity) {
         (_, 0) => "off",
         (_, 1) => "error",
@@ -170,7 +171,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_word_that_is_no_level_is_refused_before_it_silences_everything() {
+    fn rejects_unknown_level() {
         for level in ["0", "5", "debug", "info,pervade_p2p=debug"] {
             assert_eq!(set_level(level), Ok(()), "{level}");
         }
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_file_is_left_when_it_is_opened_anew() {
+    fn reopen_switches_to_new_file_after_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let (path, moved) = (dir.path().join("log"), dir.path().join("log.1"));
         let mut file = LogFile::open(&path).unwrap();
@@ -190,7 +191,7 @@ mod tests {
         file.reopen().unwrap();
         file.write_all(b"three").unwrap();
         assert_eq!((fs::read(&moved).unwrap(), fs::read(&path).unwrap()), (b"one two".to_vec(), b"three".to_vec()));
-        // Where it cannot be opened, nothing is lost.
+        // If reopening fails, the old file stays writable.
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         assert!(file.reopen().is_err());

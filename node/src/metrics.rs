@@ -1,6 +1,7 @@
-//! Metrics for Prometheus, and the page that serves them with the probes.
+//! Prometheus metrics, and the HTTP server for the metrics and the health probes.
 //!
-//! Names follow Prometheus' rules: `pervade_`, a noun, a base unit (`seconds`, `bytes`, `total`).
+//! Metric names follow the Prometheus conventions: the prefix `pervade_`, a noun, and a suffix such as `seconds`,
+//! `bytes` or `total`.
 use crate::{NodeError, health::Health, shutdown::Shutdown};
 use axum::{
     Router,
@@ -32,34 +33,34 @@ use std::{
 };
 use tokio::{net::TcpListener, task::JoinHandle};
 
-/// Bucket bounds of times, seconds: from a block in memory to a disk in trouble.
+/// The histogram bucket bounds in seconds. They range from an in-memory block to a failing disk.
 const SECONDS_BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
-/// How often histograms are condensed while nobody scrapes.
+/// The interval at which histograms are drained, so that they do not grow between scrapes.
 const UPKEEP_PERIOD: Duration = Duration::from_secs(10);
-/// Sockets of all that ask for these pages.
+/// The maximum number of connections to the metrics server.
 pub(crate) const CONNECTIONS_MAX: u32 = 64;
-/// Clock ticks a second in `/proc`: the kernel's constant for user space.
+/// The number of clock ticks per second in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The process's recorder: one, however many nodes run in it (tests).
+/// The global recorder. In tests, several nodes in one process share it.
 static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
-/// What a scrape reads.
+/// The components that a scrape reads.
 #[derive(Clone)]
 pub struct MetricsSource {
-    /// Blocks.
+    /// The block storage.
     pub storage: Storage,
-    /// Transactions.
+    /// The transaction pool.
     pub pool: TxPool,
-    /// Probes.
+    /// The health probes.
     pub health: Health,
-    /// When the node started.
+    /// The time at which the node started.
     pub started: Instant,
     /// The data directory.
     pub datadir: PathBuf,
 }
 
-/// Installs the process's recorder; before it, recording costs nothing and is lost.
+/// Installs the global recorder. Metrics that are recorded before this call are discarded.
 pub fn install() {
     RECORDER.get_or_init(|| {
         let builder = PrometheusBuilder::new().set_buckets(&SECONDS_BUCKETS).ok()?;
@@ -70,70 +71,70 @@ pub fn install() {
 }
 
 fn describe() {
-    describe_gauge!("pervade_head_number", "Number of the newest block");
-    describe_gauge!("pervade_head_timestamp_seconds", "Unix time of the newest block");
-    describe_gauge!("pervade_base_fee_wei", "Base fee of the newest block");
-    describe_counter!("pervade_blocks_total", "Blocks that this process made the head");
-    describe_counter!("pervade_transactions_total", "Transactions in them");
-    describe_counter!("pervade_gas_total", "Gas used by them");
+    describe_gauge!("pervade_head_number", "Number of the latest block");
+    describe_gauge!("pervade_head_timestamp_seconds", "Unix timestamp of the latest block");
+    describe_gauge!("pervade_base_fee_wei", "Base fee of the latest block");
+    describe_counter!("pervade_blocks_total", "Blocks committed by this process");
+    describe_counter!("pervade_transactions_total", "Transactions in the committed blocks");
+    describe_counter!("pervade_gas_total", "Gas used by the committed blocks");
     describe_histogram!("pervade_block_build_seconds", "Time to execute a block and compute its state root");
     describe_histogram!("pervade_block_commit_seconds", "Time to make a block durable");
-    describe_histogram!("pervade_block_validate_seconds", "Time to check and execute a proposed block");
-    describe_gauge!("pervade_consensus_height", "Height that is being decided");
-    describe_gauge!("pervade_consensus_round", "Round of that height");
-    describe_counter!("pervade_consensus_timeouts_total", "Waits of a round that ended in vain, by step");
-    describe_counter!("pervade_consensus_missed_turns_total", "Turns that their proposers missed");
+    describe_histogram!("pervade_block_validate_seconds", "Time to validate and execute a proposed block");
+    describe_gauge!("pervade_consensus_height", "Current consensus height");
+    describe_gauge!("pervade_consensus_round", "Current consensus round");
+    describe_counter!("pervade_consensus_timeouts_total", "Consensus timeouts, by step");
+    describe_counter!("pervade_consensus_missed_proposals_total", "Proposer slots without a proposal");
     describe_counter!("pervade_consensus_missed_blocks_total", "Blocks that this validator did not sign");
     describe_gauge!(
         "pervade_consensus_stalled_seconds",
-        "Time that a height has taken without a decision; 0 while blocks come"
+        "Duration of the current consensus stall; 0 while blocks are decided"
     );
     describe_gauge!(
-        "pervade_consensus_heard_ratio",
-        "Part of the voting power that is heard while no block is decided; 1 else"
+        "pervade_consensus_active_power_ratio",
+        "Fraction of the voting power that is active during a stall; otherwise 1"
     );
-    describe_gauge!("pervade_consensus_missing_signatures", "Validators that did not sign the newest block");
-    describe_counter!("pervade_consensus_late_proposals_total", "Proposals that came too late to be voted for");
-    describe_counter!("pervade_consensus_invalid_proposals_total", "Proposed blocks that are invalid");
-    describe_counter!("pervade_consensus_evidence_total", "Proofs that a validator signed twice");
-    describe_histogram!("pervade_consensus_height_seconds", "Time from the begin of a height to its decision");
-    describe_gauge!("pervade_signer_connected", "Whether the process that has this validator's key answers");
-    describe_gauge!("pervade_clock_skew_seconds", "A proposer's clock less this host's, if they differed too much");
+    describe_gauge!("pervade_consensus_missing_signatures", "Validators that did not sign the latest block");
+    describe_counter!("pervade_consensus_late_proposals_total", "Proposals that arrived too late for a vote");
+    describe_counter!("pervade_consensus_invalid_proposals_total", "Invalid proposed blocks");
+    describe_counter!("pervade_consensus_evidence_total", "Detected equivocations (double signing)");
+    describe_histogram!("pervade_consensus_height_seconds", "Time from the start of a height to its decision");
+    describe_gauge!("pervade_signer_connected", "Whether the remote signer is connected");
+    describe_gauge!("pervade_clock_skew_seconds", "Proposer clock minus local clock, if the skew was too large");
     describe_gauge!("pervade_peers", "Connected peers of this chain");
-    describe_counter!("pervade_transactions_heard_total", "Transactions that peers told and the pool took");
+    describe_counter!("pervade_transactions_gossip_received_total", "Gossiped transactions accepted into the pool");
     describe_counter!(
         "pervade_sender_recoveries_total",
-        "Senders recovered from signatures, for the pool and for blocks"
+        "Sender addresses recovered from signatures, for the pool and for blocks"
     );
-    describe_counter!("pervade_transactions_untold_total", "Accepted transactions that could not be told to peers");
-    describe_gauge!("pervade_snapshot_pieces", "Pieces of the snapshot that this node begins with");
-    describe_gauge!("pervade_snapshot_pieces_fetched", "Those that are there");
-    describe_counter!("pervade_snapshot_served_bytes", "Bytes of snapshots and old blocks given to new nodes");
-    describe_gauge!("pervade_txpool_pending", "Transactions that can be executed now");
-    describe_gauge!("pervade_txpool_queued", "Transactions that wait behind a nonce gap");
-    describe_counter!("pervade_observations_total", "Canonical observations that this process has indexed");
-    describe_counter!("pervade_observations_unread_total", "Bound logs and calls that their mappings do not read");
+    describe_counter!("pervade_transactions_gossip_dropped_total", "Accepted transactions that could not be broadcast");
+    describe_gauge!("pervade_snapshot_pieces", "Total pieces in the snapshot being downloaded");
+    describe_gauge!("pervade_snapshot_pieces_fetched", "Snapshot pieces downloaded so far");
+    describe_counter!("pervade_snapshot_served_bytes", "Bytes of snapshots and backfill served to peers");
+    describe_gauge!("pervade_txpool_pending", "Executable transactions in the pool");
+    describe_gauge!("pervade_txpool_queued", "Pool transactions queued behind a nonce gap");
+    describe_counter!("pervade_observations_total", "Observations indexed by this process");
+    describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_metrics();
     describe_gauge!("pervade_uptime_seconds", "Time since this node started");
-    describe_gauge!("pervade_disk_free_bytes", "What the file system of the data directory has left for this user");
-    describe_gauge!("pervade_disk_size_bytes", "Size of that file system");
-    describe_gauge!("process_resident_memory_bytes", "Memory of this process");
+    describe_gauge!("pervade_disk_free_bytes", "Available space on the file system of the data directory");
+    describe_gauge!("pervade_disk_size_bytes", "Total size of the file system of the data directory");
+    describe_gauge!("process_resident_memory_bytes", "Resident memory of this process");
     describe_gauge!("process_cpu_seconds_total", "User and system CPU time of this process");
     describe_gauge!("process_open_fds", "Open file descriptors of this process");
 }
 
-/// Records a block that this node made.
+/// Records a block that this node built and committed.
 pub fn block_produced(executed: &ExecutedBlock, build: Duration, commit: Duration) {
     block_built(build);
     block_committed(executed, commit);
 }
 
-/// Records that a block was built.
+/// Records the time taken to build a block.
 pub fn block_built(elapsed: Duration) {
     histogram!("pervade_block_build_seconds").record(elapsed.as_secs_f64());
 }
 
-/// Records that a block was executed to be voted for.
+/// Records the time taken to validate and execute a proposed block.
 pub fn block_validated(elapsed: Duration) {
     histogram!("pervade_block_validate_seconds").record(elapsed.as_secs_f64());
 }
@@ -146,24 +147,24 @@ pub fn block_committed(executed: &ExecutedBlock, elapsed: Duration) {
     histogram!("pervade_block_commit_seconds").record(elapsed.as_secs_f64());
 }
 
-/// Records the round that is being decided.
+/// Records the current consensus height and round.
 pub fn round(height: u64, round: u32) {
     gauge!("pervade_consensus_height").set(height as f64);
     gauge!("pervade_consensus_round").set(f64::from(round));
 }
 
-/// Records that a wait of a round ended in vain.
+/// Records a consensus timeout.
 pub fn timeout(step: &'static str) {
     counter!("pervade_consensus_timeouts_total", "step" => step).increment(1);
 }
 
-/// Records that a proposer did not propose.
-pub fn missed_turn() {
-    counter!("pervade_consensus_missed_turns_total").increment(1);
+/// Records a proposer slot without a proposal.
+pub fn missed_proposal() {
+    counter!("pervade_consensus_missed_proposals_total").increment(1);
 }
 
-/// Records a decided height: how long it took here (0: it was fetched), how many did not sign, and whether this node is
-/// one of them.
+/// Records a decided height: its duration (0 for a synced block), the number of missing signatures, and whether this
+/// validator's is one of them.
 pub fn decided(elapsed_ms: u64, missing: usize, missed: bool) {
     if elapsed_ms > 0 {
         histogram!("pervade_consensus_height_seconds").record(Duration::from_millis(elapsed_ms).as_secs_f64());
@@ -172,23 +173,23 @@ pub fn decided(elapsed_ms: u64, missing: usize, missed: bool) {
     counter!("pervade_consensus_missed_blocks_total").increment(u64::from(missed));
 }
 
-/// Records how long no block is decided, and the part of the voting power that is heard.
-pub fn stalled(seconds: u64, heard: f64) {
+/// Records the duration of a consensus stall and the fraction of the voting power that is active.
+pub fn stalled(seconds: u64, active_ratio: f64) {
     gauge!("pervade_consensus_stalled_seconds").set(seconds as f64);
-    gauge!("pervade_consensus_heard_ratio").set(heard);
+    gauge!("pervade_consensus_active_power_ratio").set(active_ratio);
 }
 
-/// Records the difference between a proposer's clock and this host's.
+/// Records the difference between a proposer's clock and the local clock.
 pub fn clock_skew(offset_ms: i64) {
     gauge!("pervade_clock_skew_seconds").set(offset_ms as f64 / 1000.0);
 }
 
-/// Whether the signer answers.
-pub fn signer(answers: bool) {
-    gauge!("pervade_signer_connected").set(f64::from(u8::from(answers)));
+/// Records whether the remote signer is connected.
+pub fn signer(connected: bool) {
+    gauge!("pervade_signer_connected").set(f64::from(u8::from(connected)));
 }
 
-/// Records that a proposal came too late to be voted for.
+/// Records a proposal that arrived too late for a vote.
 pub fn late_proposal() {
     counter!("pervade_consensus_late_proposals_total").increment(1);
 }
@@ -198,7 +199,7 @@ pub fn invalid_proposal() {
     counter!("pervade_consensus_invalid_proposals_total").increment(1);
 }
 
-/// Records that a validator was caught signing twice.
+/// Records an equivocation.
 pub fn evidence() {
     counter!("pervade_consensus_evidence_total").increment(1);
 }
@@ -208,28 +209,28 @@ pub fn peers(count: usize) {
     gauge!("pervade_peers").set(count as f64);
 }
 
-/// Records transactions that peers told and the pool took.
-pub fn transactions_heard(count: u64) {
-    counter!("pervade_transactions_heard_total").increment(count);
+/// Records gossiped transactions that the pool accepted.
+pub fn transactions_received(count: u64) {
+    counter!("pervade_transactions_gossip_received_total").increment(count);
 }
 
-/// Records accepted transactions that could not be told to peers.
-pub fn transactions_untold(count: u64) {
-    counter!("pervade_transactions_untold_total").increment(count);
+/// Records accepted transactions that could not be broadcast.
+pub fn transactions_dropped(count: u64) {
+    counter!("pervade_transactions_gossip_dropped_total").increment(count);
 }
 
-/// Records how many pieces of a snapshot are there, of how many.
+/// Records the progress of a snapshot download.
 pub fn snapshot_fetched(done: usize, pieces: usize) {
     gauge!("pervade_snapshot_pieces").set(pieces as f64);
     gauge!("pervade_snapshot_pieces_fetched").set(done as f64);
 }
 
-/// Records what a new node was given.
+/// Records bytes of snapshot or backfill data served to a peer.
 pub fn snapshot_served(bytes: usize) {
     counter!("pervade_snapshot_served_bytes").increment(bytes as u64);
 }
 
-/// The page's text.
+/// Updates the node's gauges and renders all metrics in the Prometheus text format.
 pub fn render(source: &MetricsSource) -> String {
     let head = source.storage.head();
     let pool = source.pool.status();
@@ -243,7 +244,7 @@ pub fn render(source: &MetricsSource) -> String {
     text()
 }
 
-/// What is recorded, with the figures of the process.
+/// Updates the process gauges and renders all metrics.
 pub(crate) fn text() -> String {
     process_gauges();
     RECORDER.get().and_then(Option::as_ref).map(PrometheusHandle::render).unwrap_or_default()
@@ -256,6 +257,7 @@ fn disk_gauges(datadir: &Path) {
     }
 }
 
+/// Updates the `process_*` gauges. They are read from `/proc`, so they are absent on platforms other than Linux.
 fn process_gauges() {
     if let Some(bytes) = resident_bytes() {
         gauge!("process_resident_memory_bytes").set(bytes);
@@ -268,7 +270,7 @@ fn process_gauges() {
     }
 }
 
-/// `VmRSS` of `/proc/self/status`, which is in kilobytes (proc(5)).
+/// Returns the resident memory in bytes from `VmRSS` in `/proc/self/status`, which is in kilobytes (proc(5)).
 fn resident_bytes() -> Option<f64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -276,7 +278,8 @@ fn resident_bytes() -> Option<f64> {
     Some(kilobytes * 1024.0)
 }
 
-/// Fields 14 and 15 of `/proc/self/stat`, in clock ticks (proc(5)). The name in brackets may hold spaces.
+/// Returns the CPU time from fields 14 and 15 of `/proc/self/stat`, which are in clock ticks (proc(5)). The process
+/// name in parentheses may contain spaces.
 fn cpu_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
@@ -285,18 +288,18 @@ fn cpu_seconds() -> Option<f64> {
     Some((user + system) / TICKS_PER_SECOND)
 }
 
-/// Serves `/metrics`, `/health` and `/ready` until the node stops. Returns the bound address.
+/// Serves `/metrics`, `/health` and `/ready` until the node stops. Returns the bound address and the server task.
 ///
 /// # Errors
-/// The address is taken.
+/// Returns an error if the address cannot be bound.
 pub async fn serve(
     addr: SocketAddr,
     source: MetricsSource,
     shutdown: Shutdown,
 ) -> Result<(SocketAddr, JoinHandle<()>), NodeError> {
-    let wrong = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
-    let listener = TcpListener::bind(addr).await.map_err(wrong)?;
-    let bound = listener.local_addr().map_err(wrong)?;
+    let bind_failed = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
+    let listener = TcpListener::bind(addr).await.map_err(bind_failed)?;
+    let bound = listener.local_addr().map_err(bind_failed)?;
     let router = Router::new()
         .route("/metrics", get(|State(source): State<MetricsSource>| async move { render(&source) }))
         .route(
@@ -311,15 +314,15 @@ pub async fn serve(
     Ok((bound, tokio::spawn(serve_router(listener, router, shutdown))))
 }
 
-/// Serves `/metrics`, `/status` and `/health` of a gateway that stands alone, until it stops. It is healthy while nothing
-/// keeps it from working. Returns the bound address.
+/// Serves `/metrics`, `/status` and `/health` for a standalone gateway until shutdown. The gateway is healthy while its
+/// status reports no problem. Returns the bound address.
 ///
 /// # Errors
-/// The address is taken.
+/// Returns an error if the address cannot be bound.
 pub async fn serve_gateway(addr: SocketAddr, status: StatusBoard, shutdown: Shutdown) -> Result<SocketAddr, NodeError> {
-    let wrong = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
-    let listener = TcpListener::bind(addr).await.map_err(wrong)?;
-    let bound = listener.local_addr().map_err(wrong)?;
+    let bind_failed = |source| NodeError::Serve { what: format!("metrics (--metrics {addr})"), source };
+    let listener = TcpListener::bind(addr).await.map_err(bind_failed)?;
+    let bound = listener.local_addr().map_err(bind_failed)?;
     let health = |State(status): State<StatusBoard>| async move {
         let problem = status.get().problem;
         let code = if problem.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
@@ -341,21 +344,21 @@ pub async fn serve_gateway(addr: SocketAddr, status: StatusBoard, shutdown: Shut
 pub(crate) async fn serve_router(listener: TcpListener, router: Router, shutdown: Shutdown) {
     let upkeep = tokio::spawn(upkeep());
     let is_local = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
-    let router = if is_local { router.layer(from_fn(refuse_other_names)) } else { router };
+    let router = if is_local { router.layer(from_fn(reject_unknown_hosts)) } else { router };
     let clients = Clients::new(&RpcLimits { connections_max: CONNECTIONS_MAX, ..RpcLimits::default() });
-    serve_pages(listener, clients, || router.clone(), shutdown.begun()).await;
+    serve_pages(listener, clients, || router.clone(), shutdown.triggered()).await;
     upkeep.abort();
 }
 
-/// What is for this machine only is not for web pages that point a name of their own at it.
-async fn refuse_other_names(request: Request, next: Next) -> Response {
+/// Rejects unknown host names on a loopback listener, to prevent DNS rebinding attacks.
+async fn reject_unknown_hosts(request: Request, next: Next) -> Response {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-    // Over HTTP/2 the name is in the URI.
+    // In HTTP/2, the host is part of the URI.
     let host = host.or_else(|| request.uri().host());
     if is_host_allowed(&["localhost".into()], host) {
         next.run(request).await
     } else {
-        (StatusCode::FORBIDDEN, "invalid host specified: ask localhost, or an address\n").into_response()
+        (StatusCode::FORBIDDEN, "invalid host specified: use localhost or an IP address\n").into_response()
     }
 }
 
@@ -382,30 +385,31 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn a_local_page_is_not_for_other_names() {
+    async fn loopback_server_rejects_other_host_names() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let shutdown = Shutdown::default();
         let router = Router::new().route("/metrics", get(|| async { "1" }));
         let server = tokio::spawn(serve_router(listener, router, shutdown.clone()));
-        let ask = async |host: &str| {
+        let status_for = async |host: &str| {
             let request = reqwest::Client::new().get(format!("http://{address}/metrics")).header("host", host);
             request.send().await.unwrap().status().as_u16()
         };
-        assert_eq!(ask(&address.to_string()).await, 200);
-        assert_eq!(ask("localhost:6060").await, 200);
-        assert_eq!(ask("evil.example").await, 403);
+        assert_eq!(status_for(&address.to_string()).await, 200);
+        assert_eq!(status_for("localhost:6060").await, 200);
+        assert_eq!(status_for("evil.example").await, 403);
         let mut socket = TcpStream::connect(address).await.unwrap();
         socket.write_all(b"GET http://evil.example/metrics HTTP/1.1\r\nconnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 403"), "{answer}");
-        shutdown.begin();
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 403"), "{response}");
+        shutdown.trigger();
         server.await.unwrap();
     }
 
     #[test]
-    fn the_process_knows_its_memory_and_time() {
+    #[cfg(target_os = "linux")]
+    fn reads_process_memory_and_cpu_time() {
         assert!(resident_bytes().unwrap() > 100_000.0);
         assert!(cpu_seconds().unwrap() >= 0.0);
     }

@@ -1,17 +1,18 @@
-//! Block production of a development node: one thread that proposes, commits and announces, block after block.
+//! Block production on a development node. One thread proposes, commits and announces each block.
 //!
 //! ```text
-//!   wait ──► gather ──► propose ──► commit (one sync) ──► pool.on_block ──► heads
-//!    ▲                                                                        │
-//!    └────────────────────────────────────────────────────────────────────────┘
+//!   wait ──► batch ──► propose ──► commit (one sync) ──► pool.on_block ──► heads
+//!    ▲                                                                       │
+//!    └───────────────────────────────────────────────────────────────────────┘
 //! ```
-//! While a block is built and synced, the pool collects the next one's transactions: the busier the node, the larger
-//! its blocks, and the less each transaction costs.
+//!
+//! While a block is built and synced, the pool collects the transactions for the next one. Under load, blocks therefore
+//! grow and the cost per transaction falls.
 use crate::{
     NodeError,
     ledger::Ledger,
     metrics,
-    pacing::{Pacing, date, next_base_fee, unix_seconds, work_due_s},
+    pacing::{Pacing, next_base_fee, sleep_until_unix, unix_seconds, work_due_s},
     shutdown::Shutdown,
 };
 use alloy_primitives::Address;
@@ -31,66 +32,67 @@ use tokio::{
     time::{sleep, sleep_until},
 };
 
-/// On demand, a node that is busy collects transactions at least so long for each block. A lone transaction does not
-/// wait: the last block was small then.
-const GATHER_MIN: Duration = Duration::from_millis(6);
-/// It collects so much longer for each transaction of the last block: from 5,000 a second on, blocks grow until
-/// [`GATHER_MAX`]. The larger a block, the more transactions share its sync, its records and the state trie's upper nodes.
-const GATHER_PER_TRANSACTION: Duration = Duration::from_micros(200);
-/// Longest time between two blocks of a busy node: blocks each 100 ms instead of each 28 ms took a quarter less CPU for a
-/// transfer, and nobody notices a tenth of a second.
-const GATHER_MAX: Duration = Duration::from_millis(100);
-/// From so many transactions in a block on, the node counts as busy.
+/// The minimum batching delay of a busy node that produces blocks on demand. A single transaction on an idle node is
+/// not delayed.
+const BATCH_DELAY_MIN: Duration = Duration::from_millis(6);
+/// The batching delay per transaction in the previous block. Above 5,000 transactions per second, the delay grows until
+/// it reaches [`BATCH_DELAY_MAX`]. In a larger block, more transactions share the sync, the block records and the upper
+/// trie nodes.
+const BATCH_DELAY_PER_TRANSACTION: Duration = Duration::from_micros(200);
+/// The maximum batching delay. Blocks every 100 ms instead of every 28 ms took a quarter less CPU per transfer, and the
+/// added latency is hardly noticeable.
+const BATCH_DELAY_MAX: Duration = Duration::from_millis(100);
+/// The number of transactions in a block from which the node counts as busy.
 const BUSY_TRANSACTIONS: usize = 16;
-/// Longest time of taking transactions into one block: keeps readers of the head waiting no longer than that.
+/// The maximum time spent adding transactions to one block. It bounds how long clients wait for a new head.
 const EXECUTION_TIME_MAX: Duration = Duration::from_millis(500);
-/// What is pending but fits into no block (its fee is too low) is tried again after this time, or when another
-/// transaction comes.
-const RETRY: Duration = Duration::from_millis(250);
-/// Shortest time between two log lines about new blocks.
+/// The retry interval for pending transactions that no block can include, for example because their fee is too low. A
+/// new transaction also causes a retry.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The minimum interval between two log lines about new blocks.
 const LOG_PERIOD: Duration = Duration::from_secs(1);
 
-/// Everything that the thread works with.
+/// The block producer of a development node.
 pub struct Producer {
-    /// The chain.
+    /// The ledger that blocks are committed to.
     pub ledger: Ledger,
-    /// Where transactions come from.
+    /// The source of transactions.
     pub pool: TxPool,
-    /// Told of every block, after it is durable.
+    /// The channel that announces each block after it is durable.
     pub heads: broadcast::Sender<ExecutedBlock>,
-    /// Account in whose name blocks are made.
+    /// The account that is recorded as the proposer.
     pub proposer: Address,
-    /// When blocks are made, until a vote says otherwise.
+    /// The block timing, unless governance overrides it.
     pub pacing: Pacing,
-    /// Ends the thread, after the block under way.
+    /// Stops the thread after the current block.
     pub shutdown: Shutdown,
 }
 
-/// What ended a wait.
+/// The reason why the producer woke up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wake {
+enum WakeReason {
     /// Transactions are pending.
     Pending,
-    /// The time for an empty block has come.
+    /// A block is due even without transactions.
     Empty,
-    /// The node stops.
+    /// The node is shutting down.
     Stop,
 }
 
-/// What the thread remembers from block to block.
-struct Rhythm {
-    /// The periods that hold for the next block.
+/// The state that the producer carries from block to block.
+struct ProducerState {
+    /// The timing of the next block.
     pacing: Pacing,
-    /// When the protocol's own work is due, Unix seconds.
+    /// The Unix time in seconds at which scheduled calls are due.
     due_s: Option<u64>,
-    /// When the last block was begun, or would have been had the thread been on time.
+    /// The scheduled start time of the previous block.
     last: Instant,
-    /// Transactions in it.
+    /// The number of transactions in the previous block.
     last_transactions: usize,
-    /// Set while what is pending fits into no block: tells of further transactions. Not kept otherwise, since the
-    /// pool would have to tell of each.
+    /// A subscription to new transactions. It exists only while no pending transaction can be included, because it
+    /// makes the pool send a notification for every transaction.
     stuck: Option<broadcast::Receiver<PooledTransaction>>,
-    /// What came before `stuck` was set has been tried too.
+    /// Whether the transactions that arrived before `stuck` was set have been tried.
     tried: bool,
     logged: Instant,
     unlogged_blocks: u64,
@@ -98,17 +100,17 @@ struct Rhythm {
 }
 
 impl Producer {
-    /// Starts the thread. The receiver gets what ended it: `Ok` after a shutdown, an error that must stop the node else.
+    /// Starts the thread. The returned receiver yields `Ok` after a shutdown, or a fatal error.
     ///
     /// # Errors
-    /// The thread cannot be created.
+    /// Returns an error if the thread cannot be spawned.
     pub fn start(self, runtime: Handle) -> Result<oneshot::Receiver<Result<(), NodeError>>, NodeError> {
-        let (ended, result) = oneshot::channel();
+        let (sender, result) = oneshot::channel();
         thread::Builder::new()
             .name("producer".into())
             .spawn(move || {
-                // Nobody listens any more if the node was dropped: then nobody needs to know.
-                let _ = ended.send(self.run(&runtime));
+                // Sending only fails if the node was dropped.
+                let _ = sender.send(self.run(&runtime));
             })
             .map_err(|e| NodeError::Stopped { part: "block production", reason: e.to_string() })?;
         Ok(result)
@@ -116,7 +118,7 @@ impl Producer {
 
     fn run(self, runtime: &Handle) -> Result<(), NodeError> {
         let now = Instant::now();
-        let mut rhythm = Rhythm {
+        let mut state = ProducerState {
             pacing: self.pacing,
             due_s: None,
             last: now,
@@ -128,35 +130,35 @@ impl Producer {
             unlogged_transactions: 0,
         };
         loop {
-            rhythm.pacing = Pacing::voted(&self.ledger)?.unwrap_or(self.pacing);
-            rhythm.due_s = work_due_s(&self.ledger)?;
-            let wake = runtime.block_on(self.wait(&mut rhythm));
-            if wake == Wake::Stop {
+            state.pacing = Pacing::voted(&self.ledger)?.unwrap_or(self.pacing);
+            state.due_s = work_due_s(&self.ledger)?;
+            let wake = runtime.block_on(self.wait(&mut state));
+            if wake == WakeReason::Stop {
                 return Ok(());
             }
-            let begun = Instant::now();
-            if let Some(transactions) = self.produce(wake, &mut rhythm)? {
-                rhythm.stuck = None;
-                rhythm.last_transactions = transactions;
-                rhythm.last = rhythm.beat(begun);
+            let started = Instant::now();
+            if let Some(transactions) = self.produce(wake, &mut state)? {
+                state.stuck = None;
+                state.last_transactions = transactions;
+                state.last = state.period_start(started);
             } else {
-                rhythm.tried = rhythm.stuck.is_some();
-                rhythm.stuck.get_or_insert_with(|| self.pool.subscribe());
+                state.tried = state.stuck.is_some();
+                state.stuck.get_or_insert_with(|| self.pool.subscribe());
             }
         }
     }
 
-    async fn wait(&self, rhythm: &mut Rhythm) -> Wake {
-        let block_at = rhythm.last + rhythm.pacing.block_period;
-        let empty_at = rhythm.pacing.empty_block_period.map(|period| rhythm.last + period);
-        let Rhythm { stuck, tried, due_s, .. } = rhythm;
+    async fn wait(&self, state: &mut ProducerState) -> WakeReason {
+        let block_at = state.last + state.pacing.block_period;
+        let empty_at = state.pacing.empty_block_period.map(|period| state.last + period);
+        let ProducerState { stuck, tried, due_s, .. } = state;
         let pending = async {
             if let Some(arrivals) = stuck
                 && *tried
             {
                 tokio::select! {
                     () = next_arrival(arrivals) => {}
-                    () = sleep(RETRY) => {}
+                    () = sleep(RETRY_INTERVAL) => {}
                 }
             }
             self.pool.wait_for_pending().await;
@@ -171,25 +173,26 @@ impl Producer {
             }
         };
         let due = async {
-            date(*due_s).await;
+            sleep_until_unix(*due_s).await;
             sleep_until(block_at.into()).await;
         };
         let wake = tokio::select! {
             biased;
-            () = self.shutdown.begun() => return Wake::Stop,
-            () = pending => Wake::Pending,
-            () = due => Wake::Empty,
-            () = empty => Wake::Empty,
+            () = self.shutdown.triggered() => return WakeReason::Stop,
+            () = pending => WakeReason::Pending,
+            () = due => WakeReason::Empty,
+            () = empty => WakeReason::Empty,
         };
-        if rhythm.pacing.block_period.is_zero() && rhythm.last_transactions >= BUSY_TRANSACTIONS {
-            sleep_until((rhythm.last + gather(rhythm.last_transactions)).into()).await;
+        if state.pacing.block_period.is_zero() && state.last_transactions >= BUSY_TRANSACTIONS {
+            sleep_until((state.last + batch_delay(state.last_transactions)).into()).await;
         }
         wake
     }
 
-    /// Makes one block; `None` if it would have been empty without its time having come.
-    fn produce(&self, wake: Wake, rhythm: &mut Rhythm) -> Result<Option<usize>, NodeError> {
-        let begun = Instant::now();
+    /// Produces one block and returns its number of transactions. Returns `None` if the block would be empty and no
+    /// empty block is due.
+    fn produce(&self, wake: WakeReason, state: &mut ProducerState) -> Result<Option<usize>, NodeError> {
+        let started = Instant::now();
         let head = self.ledger.head();
         let attributes = ProposalAttributes {
             timestamp: unix_seconds().max(head.header().timestamp),
@@ -198,69 +201,69 @@ impl Producer {
         };
         let base_fee = next_base_fee(&self.ledger, attributes.timestamp);
         let proposal = self.ledger.propose(&attributes, &mut self.pool.best(base_fee))?;
-        if !proposal.refused.is_empty() {
-            let hashes: Vec<_> = proposal.refused.iter().map(|(hash, _)| *hash).collect();
-            for (hash, reason) in &proposal.refused {
-                tracing::debug!(transaction = %hash, reason, "dropped from the pool: not executable");
+        if !proposal.rejected.is_empty() {
+            let hashes: Vec<_> = proposal.rejected.iter().map(|(hash, _)| *hash).collect();
+            for (hash, reason) in &proposal.rejected {
+                tracing::debug!(transaction = %hash, reason, "dropped unexecutable transaction from the pool");
             }
             self.pool.remove(&hashes);
         }
         let executed = proposal.executed;
         let transactions = executed.block.senders.len();
-        if transactions == 0 && wake == Wake::Pending {
+        if transactions == 0 && wake == WakeReason::Pending {
             return Ok(None);
         }
         let built = Instant::now();
         self.ledger.commit(executed.clone())?;
         let committed = Instant::now();
         self.pool.on_block(&executed);
-        metrics::block_produced(&executed, built - begun, committed - built);
-        self.log(rhythm, &executed, committed - begun);
-        // Without subscribers there is nobody to tell.
+        metrics::block_produced(&executed, built - started, committed - built);
+        self.log(state, &executed, committed - started);
+        // Sending only fails if there are no subscribers.
         let _ = self.heads.send(executed.without_state());
         Ok(Some(transactions))
     }
 
-    /// One line a second at most: a busy node makes hundreds of blocks in it.
-    fn log(&self, rhythm: &mut Rhythm, executed: &ExecutedBlock, elapsed: Duration) {
-        rhythm.unlogged_blocks += 1;
-        rhythm.unlogged_transactions += executed.block.senders.len();
-        if rhythm.logged.elapsed() < LOG_PERIOD {
+    /// Logs the new head at most once per second, because a busy node produces hundreds of blocks per second.
+    fn log(&self, state: &mut ProducerState, executed: &ExecutedBlock, elapsed: Duration) {
+        state.unlogged_blocks += 1;
+        state.unlogged_transactions += executed.block.senders.len();
+        if state.logged.elapsed() < LOG_PERIOD {
             return;
         }
         let header = executed.block.header();
         tracing::info!(
             height = header.number,
             block_hash = %executed.block.hash,
-            blocks = rhythm.unlogged_blocks,
-            transactions = rhythm.unlogged_transactions,
+            blocks = state.unlogged_blocks,
+            transactions = state.unlogged_transactions,
             gas_used = header.gas_used,
             elapsed_ms = elapsed.as_millis() as u64,
             "new head"
         );
-        rhythm.logged = Instant::now();
-        rhythm.unlogged_blocks = 0;
-        rhythm.unlogged_transactions = 0;
+        state.logged = Instant::now();
+        state.unlogged_blocks = 0;
+        state.unlogged_transactions = 0;
     }
 }
 
-/// From the beginning of a block of so many transactions, which is a busy node's, to that of the next one.
-fn gather(transactions: usize) -> Duration {
+/// Returns the time between the starts of two blocks on a busy node, given the number of transactions in the first.
+fn batch_delay(transactions: usize) -> Duration {
     let transactions = u32::try_from(transactions).unwrap_or(u32::MAX);
-    GATHER_PER_TRANSACTION.saturating_mul(transactions).clamp(GATHER_MIN, GATHER_MAX)
+    BATCH_DELAY_PER_TRANSACTION.saturating_mul(transactions).clamp(BATCH_DELAY_MIN, BATCH_DELAY_MAX)
 }
 
-impl Rhythm {
-    /// The time from which the next period counts: a period after the last while the thread keeps up, so that delays
-    /// do not add up; now if it is further behind.
-    fn beat(&self, begun: Instant) -> Instant {
+impl ProducerState {
+    /// Returns the start of the current period. While the producer keeps up, periods follow each other exactly, so that
+    /// delays do not accumulate. If it has fallen behind, the period starts at `started`.
+    fn period_start(&self, started: Instant) -> Instant {
         let period = self.pacing.block_period;
         let due = self.last + period;
-        if period.is_zero() || begun > due + period { begun } else { due }
+        if period.is_zero() || started > due + period { started } else { due }
     }
 }
 
-/// Completes when a transaction came, or some were missed.
+/// Waits until a transaction arrives or the receiver lags.
 async fn next_arrival(arrivals: &mut broadcast::Receiver<PooledTransaction>) {
     if let Err(RecvError::Closed) = arrivals.recv().await {
         std::future::pending::<()>().await;
@@ -272,12 +275,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_node_collects_the_longer_the_larger_its_blocks_are_within_bounds() {
-        assert_eq!(gather(BUSY_TRANSACTIONS), GATHER_MIN);
-        assert_eq!(gather(30), GATHER_MIN);
-        assert_eq!(gather(31), Duration::from_micros(6_200));
-        assert_eq!(gather(499), Duration::from_micros(99_800));
-        assert_eq!(gather(500), GATHER_MAX);
-        assert_eq!(gather(usize::MAX), GATHER_MAX);
+    fn batch_delay_grows_with_block_size_within_bounds() {
+        assert_eq!(batch_delay(BUSY_TRANSACTIONS), BATCH_DELAY_MIN);
+        assert_eq!(batch_delay(30), BATCH_DELAY_MIN);
+        assert_eq!(batch_delay(31), Duration::from_micros(6_200));
+        assert_eq!(batch_delay(499), Duration::from_micros(99_800));
+        assert_eq!(batch_delay(500), BATCH_DELAY_MAX);
+        assert_eq!(batch_delay(usize::MAX), BATCH_DELAY_MAX);
     }
 }

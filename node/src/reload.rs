@@ -1,8 +1,8 @@
-//! Settings that a running node takes anew: at a SIGHUP, and when its operator asks at the socket file.
+//! Reloads the settings of a running node, on SIGHUP or on an operator's request over the IPC socket.
 //!
 //! ```text
-//!  command line, environment, file ──► settings now ──┬─ differ, and can change ──► peers, log, lists, gateway
-//!                    settings that the node runs with ┴─ differ, and cannot ─────► "needs a restart"
+//!  command line, environment, file ──► new settings ──┬─ changed, reloadable ──────► peers, log, access lists, gateway
+//!                                    running settings ┴─ changed, not reloadable ──► reported as "needs a restart"
 //! ```
 use crate::{
     NodeError,
@@ -11,7 +11,7 @@ use crate::{
 };
 use pervade_gateway::Bindings;
 use pervade_p2p::{Multiaddr, NetworkHandle, PeerId};
-use pervade_rpc::{AccessLists, NetworkAnswer, OperatorControl, Reloaded};
+use pervade_rpc::{AccessLists, CommandFuture, OperatorControl, Reloaded};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -19,124 +19,125 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Where a node's settings come from.
+/// The sources of a node's settings.
 #[derive(Debug, Clone)]
 pub struct SettingsSource {
-    /// Command line and environment.
+    /// The settings from the command line and the environment.
     pub options: NodeOptions,
-    /// The file.
+    /// The path of the configuration file.
     pub file: Option<PathBuf>,
 }
 
 impl SettingsSource {
-    /// The settings as they are now.
+    /// Reads the current settings.
     ///
     /// # Errors
-    /// As [`NodeOptions::resolve`].
+    /// Returns the errors of [`NodeOptions::resolve`].
     pub fn read(&self) -> Result<NodeConfig, NodeError> {
         self.options.clone().resolve(self.file.as_deref())
     }
 }
 
-/// The parts of a node that take other settings.
-pub struct LiveParts {
-    /// The network between nodes.
+/// The components that accept new settings at runtime.
+pub struct ReloadTargets {
+    /// The peer-to-peer network.
     pub network: Option<NetworkHandle>,
-    /// Who may ask the servers.
+    /// The access lists of the JSON-RPC servers.
     pub access: AccessLists,
-    /// The gateway inside the node.
+    /// The embedded gateway.
     pub gateway: Option<mpsc::Sender<Bindings>>,
 }
 
-/// Reads settings again, and hands on what differs. Clones are the same.
+/// Reloads the settings and applies the changes. Clones share their state.
 #[derive(Clone, Default)]
-pub struct Reloader(Arc<Inner>);
+pub struct Reloader(Arc<ReloaderState>);
 
 #[derive(Default)]
-struct Inner {
+struct ReloaderState {
     source: OnceLock<SettingsSource>,
-    parts: OnceLock<LiveParts>,
-    /// The settings that hold; `None` until the node runs. Locked by one reload at a time.
+    targets: OnceLock<ReloadTargets>,
+    /// The settings in effect, or `None` until the node has started. The lock serializes reloads.
     running: tokio::sync::Mutex<Option<NodeConfig>>,
 }
 
 impl Reloader {
-    /// Says where the settings come from. Without it nothing can be read again.
+    /// Sets the source of the settings. Reloading fails without one.
     pub fn set_source(&self, source: SettingsSource) {
-        // A node is started once.
+        // A node starts only once.
         let _ = self.0.source.set(source);
     }
 
-    /// The node runs, with these settings.
-    pub(crate) async fn begin(&self, config: &NodeConfig, parts: LiveParts) {
+    /// Registers the settings and components of the started node.
+    pub(crate) async fn attach(&self, config: &NodeConfig, targets: ReloadTargets) {
         *self.0.running.lock().await = Some(config.clone());
-        let _ = self.0.parts.set(parts);
+        let _ = self.0.targets.set(targets);
     }
 
-    /// Reads the settings again, and takes those that can change while the node runs. If they are refused, nothing changes.
+    /// Reads the settings again and applies those that can change at runtime. If the settings are invalid, nothing
+    /// changes.
     ///
     /// # Errors
-    /// The settings are refused, as at a start; the node has not begun.
+    /// Returns an error if the settings are invalid or the node has not started.
     pub async fn reload(&self) -> Result<Reloaded, NodeError> {
         let mut running = self.0.running.lock().await;
-        let (Some(source), Some(parts), Some(before)) = (self.0.source.get(), self.0.parts.get(), running.as_mut())
+        let (Some(source), Some(targets), Some(before)) = (self.0.source.get(), self.0.targets.get(), running.as_mut())
         else {
-            let reason = "this node was not started from settings that can be read again".to_owned();
+            let reason = "this node was not started from reloadable settings".to_owned();
             return Err(NodeError::Setting { setting: "config", reason });
         };
-        let now = source.read()?;
-        // All that may be refused comes before all that changes something.
-        let (access, peers) = (now.rpc_config()?, now.network_config(Path::new(""))?.trusted_peers);
-        let bindings = match &parts.gateway {
-            Some(_) if now.gateway.is_wanted() => {
-                Some(gateway::bindings(now.gateway.config.as_deref(), &now.gateway.allow.0)?)
+        let new = source.read()?;
+        // Validate everything before applying anything.
+        let (access, peers) = (new.rpc_config()?, new.network_config(Path::new(""))?.trusted_peers);
+        let bindings = match &targets.gateway {
+            Some(_) if new.gateway.is_enabled() => {
+                Some(gateway::bindings(new.gateway.config.as_deref(), &new.gateway.allow.0)?)
             }
             _ => None,
         };
-        logging::apply(&now.log, now.verbosity.verbosity)?;
+        logging::apply(&new.log, new.verbosity.verbosity)?;
 
-        let mut taken = before.clone();
-        take_live(&mut taken, &now, parts.gateway.is_some());
-        let mut reloaded = Reloaded { changed: differences(before, &taken), restart: differences(&taken, &now) };
-        parts.access.replace(&access);
-        if now.rpc.keys.is_some() {
-            reloaded.changed.push(format!("rpc.keys: {} are read", access.keys.len()));
+        let mut applied = before.clone();
+        apply_reloadable(&mut applied, &new, targets.gateway.is_some());
+        let mut reloaded = Reloaded { changed: differences(before, &applied), restart: differences(&applied, &new) };
+        targets.access.replace(&access);
+        if new.rpc.keys.is_some() {
+            reloaded.changed.push(format!("rpc.keys: {} loaded", access.keys.len()));
         }
-        if now.rpc.tls_cert.is_some() {
-            reloaded.changed.push("rpc.tls-cert: new connections see the certificate as it is now".to_owned());
+        if new.rpc.tls_cert.is_some() {
+            reloaded.changed.push("rpc.tls-cert: reloaded for new connections".to_owned());
         }
-        if let Some(network) = &parts.network {
+        if let Some(network) = &targets.network {
             change_peers(network, &before.network_config(Path::new(""))?.trusted_peers, &peers).await?;
         }
-        if let (Some(gateway), Some(bindings)) = (&parts.gateway, bindings)
-            && (taken.gateway.config.is_some() || taken.gateway != before.gateway)
+        if let (Some(gateway), Some(bindings)) = (&targets.gateway, bindings)
+            && (applied.gateway.config.is_some() || applied.gateway != before.gateway)
         {
-            // The gateway ends with the node.
+            // Sending only fails if the node is shutting down.
             let _ = gateway.send(bindings).await;
-            reloaded.changed.push("gateway: begins anew with what it may reach now".to_owned());
+            reloaded.changed.push("gateway: restarted with the new configuration".to_owned());
         }
-        *before = taken;
+        *before = applied;
         Ok(reloaded)
     }
 
-    /// Reloads and says in the log what came of it.
-    pub async fn reload_and_tell(&self) {
+    /// Reloads the settings and logs the result.
+    pub async fn reload_and_log(&self) {
         match self.reload().await {
             Ok(Reloaded { changed, restart }) => {
-                tracing::info!(?changed, "the settings are read again");
+                tracing::info!(?changed, "reloaded settings");
                 if !restart.is_empty() {
-                    tracing::warn!(settings = ?restart, "these settings need a restart to hold");
+                    tracing::warn!(settings = ?restart, "changed settings need a restart to take effect");
                 }
             }
             Err(error) => {
-                tracing::error!(%error, "the settings are refused: the node goes on with those that it has");
+                tracing::error!(%error, "invalid settings; keeping the current ones");
             }
         }
     }
 }
 
 impl OperatorControl for Reloader {
-    fn reload(&self) -> NetworkAnswer<'_, Reloaded> {
+    fn reload(&self) -> CommandFuture<'_, Reloaded> {
         Box::pin(async { Self::reload(self).await.map_err(|error| error.to_string()) })
     }
 
@@ -145,54 +146,54 @@ impl OperatorControl for Reloader {
     }
 }
 
-/// Takes over the settings that can change while the node runs.
-fn take_live(running: &mut NodeConfig, now: &NodeConfig, has_gateway: bool) {
-    running.network.trusted_peers = now.network.trusted_peers.clone();
-    running.verbosity = now.verbosity.clone();
-    running.log.quiet = now.log.quiet;
-    running.http.vhosts = now.http.vhosts.clone();
-    running.http.corsdomain = now.http.corsdomain.clone();
-    running.ws.origins = now.ws.origins.clone();
-    running.rpc.proxies = now.rpc.proxies.clone();
-    running.rpc.keys = now.rpc.keys.clone();
-    running.rpc.tls_cert = now.rpc.tls_cert.clone();
-    running.rpc.tls_key = now.rpc.tls_key.clone();
-    // A gateway has an account, and cannot come or go.
-    if has_gateway && now.gateway.is_wanted() {
-        running.gateway.allow = now.gateway.allow.clone();
-        running.gateway.config = now.gateway.config.clone();
+/// Copies the settings that can change at runtime from `new` to `running`.
+fn apply_reloadable(running: &mut NodeConfig, new: &NodeConfig, has_gateway: bool) {
+    running.network.trusted_peers = new.network.trusted_peers.clone();
+    running.verbosity = new.verbosity.clone();
+    running.log.quiet = new.log.quiet;
+    running.http.vhosts = new.http.vhosts.clone();
+    running.http.corsdomain = new.http.corsdomain.clone();
+    running.ws.origins = new.ws.origins.clone();
+    running.rpc.proxies = new.rpc.proxies.clone();
+    running.rpc.keys = new.rpc.keys.clone();
+    running.rpc.tls_cert = new.rpc.tls_cert.clone();
+    running.rpc.tls_key = new.rpc.tls_key.clone();
+    // A gateway cannot be enabled or disabled at runtime, because its account key is loaded at startup.
+    if has_gateway && new.gateway.is_enabled() {
+        running.gateway.allow = new.gateway.allow.clone();
+        running.gateway.config = new.gateway.config.clone();
     }
 }
 
-/// Connects to peers that are new among the trusted ones, and leaves those that are none any more.
-async fn change_peers(network: &NetworkHandle, before: &[Multiaddr], now: &[Multiaddr]) -> Result<(), NodeError> {
+/// Connects to added trusted peers and disconnects from removed ones.
+async fn change_peers(network: &NetworkHandle, before: &[Multiaddr], new: &[Multiaddr]) -> Result<(), NodeError> {
     let identity =
         |address: &Multiaddr| address.to_string().rsplit('/').next().and_then(|id| id.parse::<PeerId>().ok());
-    let kept: Vec<_> = now.iter().filter_map(identity).collect();
-    for gone in before.iter().filter_map(identity).filter(|peer| !kept.contains(peer)) {
-        network.remove_peer(gone).await?;
+    let kept: Vec<_> = new.iter().filter_map(identity).collect();
+    for removed in before.iter().filter_map(identity).filter(|peer| !kept.contains(peer)) {
+        network.remove_peer(removed).await?;
     }
-    for address in now.iter().filter(|address| !before.contains(address)) {
+    for address in new.iter().filter(|address| !before.contains(address)) {
         network.add_peer(address.clone()).await?;
     }
     Ok(())
 }
 
-/// Settings that differ, by their flags, with both values.
+/// Lists the changed settings by flag name, each with its new and old value.
 fn differences(before: &NodeConfig, after: &NodeConfig) -> Vec<String> {
     let (before, after) = (by_flag(before), by_flag(after));
     let flags = before.keys().chain(after.keys().filter(|flag| !before.contains_key(*flag)));
     let differ = flags.filter(|flag| before.get(*flag) != after.get(*flag));
     let value = |settings: &BTreeMap<String, toml::Value>, flag| {
-        settings.get(flag).map_or_else(|| "nothing".to_owned(), toml::Value::to_string)
+        settings.get(flag).map_or_else(|| "unset".to_owned(), toml::Value::to_string)
     };
     differ.map(|flag| format!("{flag}: {} instead of {}", value(&after, flag), value(&before, flag))).collect()
 }
 
-/// Values by the names of their flags.
+/// Returns the settings keyed by flag name.
 fn by_flag(config: &NodeConfig) -> BTreeMap<String, toml::Value> {
     let mut settings = BTreeMap::new();
-    // What was read from a file can be written as one.
+    // The settings always serialize to TOML.
     for (name, value) in toml::Table::try_from(config).unwrap_or_default() {
         match value {
             toml::Value::Table(section) => {
@@ -222,22 +223,22 @@ mod tests {
     }
 
     #[test]
-    fn what_can_change_is_taken_and_the_rest_is_told_with_both_values() {
+    fn applies_reloadable_settings_and_reports_the_rest() {
         let before = config("verbosity = 3\n[http]\nport = 8545\n");
-        let now = config(
+        let new = config(
             "verbosity = 4\n[http]\nport = 9000\nvhosts = [\"node.example\"]\n[gateway]\nallow = \"mqtt://a/b\"\n",
         );
-        let mut taken = before.clone();
-        take_live(&mut taken, &now, false);
+        let mut applied = before.clone();
+        apply_reloadable(&mut applied, &new, false);
         assert_eq!(
-            differences(&before, &taken),
+            differences(&before, &applied),
             ["http.vhosts: [\"node.example\"] instead of [\"localhost\"]", "verbosity: 4 instead of 3"]
         );
         assert_eq!(
-            differences(&taken, &now),
+            differences(&applied, &new),
             ["gateway.allow: [\"mqtt://a/b\"] instead of []", "http.port: 9000 instead of 8545"],
-            "a gateway cannot come while the node runs"
+            "a gateway cannot be enabled at runtime"
         );
-        assert_eq!(differences(&now, &now), [""; 0]);
+        assert_eq!(differences(&new, &new), [""; 0]);
     }
 }

@@ -1,4 +1,4 @@
-//! A running node: storage, ledger, pool, servers and block production, wired together.
+//! Wires storage, ledger, transaction pool, servers and block production together into a running node.
 //!
 //! ```text
 //!   clients ──► rpc ──► txpool ──► producer ──► ledger ──► storage
@@ -7,20 +7,19 @@
 //!                └────────────────────┴────────────────────────┘
 //! ```
 use crate::{
-    NodeError,
-    answers::Answers,
+    NodeError, blobs,
     cluster::{Cluster, ClusterSettings},
     config::NodeConfig,
-    content,
     datadir::DataDir,
-    gateway::{self, GatewayRole, RunningGateway, Shown},
+    gateway::{self, GatewayRole, GatewayStatusView, RunningGateway},
     health::Health,
     ledger::Ledger,
     metrics::{self, MetricsSource},
     observer::{Observer, ObserverThread},
     pacing::Pacing,
     producer::Producer,
-    reload::{LiveParts, Reloader},
+    reload::{ReloadTargets, Reloader},
+    responses::ResponsePool,
     shutdown::Shutdown,
 };
 use alloy_primitives::Address;
@@ -28,7 +27,9 @@ use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
 use pervade_p2p::NetworkHandle;
-use pervade_rpc::{AnswerBoard, ClusterView, GatewayView, NetworkControl, OperatorControl, RpcContext, RpcHandle};
+use pervade_rpc::{
+    ClusterView, GatewayResponseStore, GatewayView, NetworkControl, OperatorControl, RpcContext, RpcHandle,
+};
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
 use std::{
@@ -45,36 +46,36 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// New heads that a slow subscriber may lag behind before it loses the oldest.
-const HEADS_KEPT: usize = 64;
-/// Blocks with their observations that a slow subscriber may lag behind before it loses its subscription.
-const OBSERVED_KEPT: usize = 64;
-/// Longest wait for requests under way when the node stops.
+/// The number of heads that a subscriber may lag behind before it misses the oldest.
+const HEADS_CAPACITY: usize = 64;
+/// The number of indexed blocks that a subscriber may lag behind before its subscription is closed.
+const OBSERVED_CAPACITY: usize = 64;
+/// The maximum time to wait for in-flight requests on shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// What this node does on its chain.
+/// The role of a node on its chain.
 #[derive(Debug, Clone)]
 pub enum Role {
-    /// Makes all blocks by itself, in the name of this account, without agreement: a development node.
+    /// A development node, which produces all blocks without consensus.
     Producer {
         /// The validator's account.
         account: Address,
-        /// When blocks are made.
+        /// The block timing.
         pacing: Pacing,
-        /// Accounts that the node signs for.
+        /// The accounts that the node signs transactions for.
         accounts: Vec<PrivateKeySigner>,
     },
-    /// Decides blocks with the other validators, if there are others, or follows them.
+    /// A validator or follower in a network that runs consensus.
     Member {
-        /// Consensus key of a validator; `None` for a follower.
+        /// The validator's consensus key, or `None` for a follower.
         key: Option<PrivateKeySigner>,
     },
-    /// Serves what is stored: the chain has no validators.
+    /// A node that only serves stored blocks, because the chain has no validators.
     ReadOnly,
 }
 
 impl Role {
-    /// For log lines.
+    /// Returns the role's name for logging.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Producer { .. } | Self::Member { key: Some(_) } => "validator",
@@ -84,27 +85,27 @@ impl Role {
     }
 }
 
-/// A data directory with its chain, opened.
+/// An open data directory.
 pub struct OpenedChain {
-    /// The chain.
+    /// The chain specification.
     pub spec: Arc<ChainSpec>,
-    /// Blocks and state.
+    /// The block and state storage.
     pub storage: Storage,
-    /// Where they are.
+    /// The paths of the data directory.
     pub datadir: DataDir,
-    /// Removed when the node ends.
+    /// The guard of a temporary data directory, which is removed when the node stops.
     pub temporary: Option<TempDir>,
 }
 
 /// A running node.
 pub struct Node {
-    /// Bound address of JSON-RPC over HTTP.
+    /// The bound address of the JSON-RPC HTTP server.
     pub http: Option<SocketAddr>,
-    /// Bound address of JSON-RPC over WebSocket.
+    /// The bound address of the JSON-RPC WebSocket server.
     pub ws: Option<SocketAddr>,
-    /// Bound address of the metrics page.
+    /// The bound address of the metrics server.
     pub metrics: Option<SocketAddr>,
-    /// Takes other settings.
+    /// The handle for reloading settings.
     pub reloader: Reloader,
     ledger: Ledger,
     pool: TxPool,
@@ -112,7 +113,7 @@ pub struct Node {
     shutdown: Shutdown,
     rpc: RpcHandle,
     metrics_server: Option<JoinHandle<()>>,
-    /// Gets what ended block production, or agreement.
+    /// Receives the result of block production or consensus when it stops.
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
     network: Option<NetworkHandle>,
     observer: Option<ObserverThread>,
@@ -121,10 +122,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens the pool, binds the servers and starts making blocks.
+    /// Opens the transaction pool, binds the servers and starts producing or following blocks.
     ///
     /// # Errors
-    /// The stored chain is damaged, or an address is taken.
+    /// Returns an error if the stored chain is corrupt or an address cannot be bound.
     pub async fn start(
         config: &NodeConfig,
         chain: OpenedChain,
@@ -133,7 +134,7 @@ impl Node {
         shutdown: Shutdown,
     ) -> Result<Self, NodeError> {
         let started = Instant::now();
-        // Without a server nobody empties the recorder: it would only grow.
+        // Without a metrics server, nothing drains the recorder and it would grow without bound.
         if config.operator.metrics.is_some() {
             metrics::install();
         }
@@ -142,15 +143,15 @@ impl Node {
             Role::Member { .. } => Some(config.network_config(datadir.root())?),
             _ => None,
         };
-        content::ensure(&spec, &storage, network, &shutdown).await?;
+        blobs::ensure(&spec, &storage, network, &shutdown).await?;
         let ledger = open_ledger(spec.clone(), storage.clone()).await?;
         let pool = TxPool::open(&datadir.txpool(), spec.clone(), storage.clone(), config.pool_config())?;
-        let heads = broadcast::Sender::new(HEADS_KEPT);
-        let observed = broadcast::Sender::new(OBSERVED_KEPT);
-        let answers = Arc::new(Answers::new(spec.clone(), storage.clone()));
+        let heads = broadcast::Sender::new(HEADS_CAPACITY);
+        let observed = broadcast::Sender::new(OBSERVED_CAPACITY);
+        let responses = Arc::new(ResponsePool::new(spec.clone(), storage.clone()));
         let cluster = match &role {
             Role::Member { key } => {
-                let settings = cluster_settings(config, &datadir, key.clone(), answers.clone())?;
+                let settings = cluster_settings(config, &datadir, key.clone(), responses.clone())?;
                 Some(Cluster::start(settings, ledger.clone(), pool.clone(), heads.clone(), shutdown.clone()).await?)
             }
             _ => None,
@@ -168,8 +169,8 @@ impl Node {
             control: view.clone().map(|view| view as Arc<dyn NetworkControl>),
             operator: Some(Arc::new(reloader.clone()) as Arc<dyn OperatorControl>),
             cluster: view.map(|view| view as Arc<dyn ClusterView>),
-            answers: spec.pervade().is_some().then(|| answers.clone() as Arc<dyn AnswerBoard>),
-            gateway: gateway.is_some().then(|| Arc::new(Shown(status.clone())) as Arc<dyn GatewayView>),
+            responses: spec.pervade().is_some().then(|| responses.clone() as Arc<dyn GatewayResponseStore>),
+            gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
                 Role::Member { .. } | Role::ReadOnly => Vec::new(),
@@ -196,7 +197,7 @@ impl Node {
         };
 
         let gateway =
-            gateway.map(|role| gateway::start(role, rpc.local.clone(), &answers, &heads, status, shutdown.clone()));
+            gateway.map(|role| gateway::start(role, rpc.local.clone(), &responses, &heads, status, shutdown.clone()));
         let (blocks, network) = match (role, cluster) {
             (Role::Producer { account, pacing, .. }, _) => {
                 let producer = Producer {
@@ -212,15 +213,15 @@ impl Node {
             (_, Some(cluster)) => (Some(cluster.ended), Some(cluster.network)),
             (_, None) => (None, None),
         };
-        // Last: a node that does not start leaves no thread behind.
-        let observer = match Observer::is_of_use(&spec) {
+        // Start the observer last, so that a failed startup leaves no thread behind.
+        let observer = match Observer::is_supported(&spec) {
             true => Some(ObserverThread::start(spec, storage, observed, shutdown.clone())?),
             false => None,
         };
         let (gateway, bindings) = gateway.map(|RunningGateway { task, bindings }| (task, bindings)).unzip();
-        let parts = LiveParts { network: network.clone(), access: rpc.access.clone(), gateway: bindings };
-        reloader.begin(config, parts).await;
-        tokio::spawn(reload_at_hangups(reloader.clone(), shutdown.clone()));
+        let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: bindings };
+        reloader.attach(config, targets).await;
+        tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
         health.set_serving();
         let (http, ws) = (rpc.http, rpc.ws);
         Ok(Self {
@@ -242,11 +243,11 @@ impl Node {
         })
     }
 
-    /// Serves until the shutdown begins or something fails for good; then stops everything in order: block
-    /// production after the block under way, servers after the requests under way, storage after its last write.
+    /// Runs until shutdown or a fatal error, and then stops gracefully. Block production finishes the current block,
+    /// the servers finish in-flight requests, and storage finishes its last write.
     ///
     /// # Errors
-    /// What failed for good.
+    /// Returns the fatal error that stopped the node.
     pub async fn run(mut self) -> Result<(), NodeError> {
         let blocks = self.blocks.take();
         let shutdown = self.shutdown.clone();
@@ -257,35 +258,35 @@ impl Node {
                     Err(NodeError::Stopped { part: "block production", reason })
                 }),
                 None => {
-                    shutdown.begun().await;
+                    shutdown.triggered().await;
                     Ok(())
                 }
             }
         };
         let mut produced = pin!(produced);
-        let ended = tokio::select! {
-            ended = &mut produced => ended,
-            error = failed(&self.pool, self.ledger.storage()) => {
+        let result = tokio::select! {
+            result = &mut produced => result,
+            error = write_failure(&self.pool, self.ledger.storage()) => {
                 self.health.set_failed();
-                self.shutdown.begin();
-                // The block under way may still be finished; what became of it changes nothing here.
+                self.shutdown.trigger();
+                // Let the current block finish. Its result no longer matters.
                 let _ = produced.await;
                 Err(error)
             }
         };
-        if let Err(error) = &ended {
+        if let Err(error) = &result {
             self.health.set_failed();
-            tracing::error!(%error, "stopping: this cannot be gone on from");
+            tracing::error!(%error, "fatal error, shutting down");
         }
-        // The first error is the cause; what follows from it on the way down is not reported.
-        ended.and(self.stop().await)
+        // Report only the first error. Errors during shutdown are usually its consequences.
+        result.and(self.stop().await)
     }
 
     async fn stop(self) -> Result<(), NodeError> {
-        self.shutdown.begin();
+        self.shutdown.trigger();
         let servers = async {
             if let Some(gateway) = self.gateway {
-                // It ends by itself at the shutdown; a panic in it is logged by tokio and stops nothing here.
+                // The task stops on shutdown. Tokio logs a panic in it, so the result is ignored.
                 let _ = gateway.await;
             }
             self.rpc.stop().await;
@@ -293,52 +294,52 @@ impl Node {
                 network.shutdown().await;
             }
             if let Some(server) = self.metrics_server {
-                // It ends by itself at the shutdown; a panic in it is logged by tokio and stops nothing here.
+                // The task stops on shutdown. Tokio logs a panic in it, so the result is ignored.
                 let _ = server.await;
             }
         };
         if tokio::time::timeout(STOP_TIME_MAX, servers).await.is_err() {
-            tracing::warn!("requests under way took too long: they are cut off");
+            tracing::warn!("timed out waiting for in-flight requests; aborting them");
         }
         drop(self.pool);
         let (ledger, observer) = (self.ledger, self.observer);
-        let ended = move || {
+        let finish = move || {
             if let Some(observer) = observer {
                 observer.join();
             }
             ledger.sync()
         };
-        let synced = tokio::task::spawn_blocking(ended).await;
-        // After the database is closed.
+        let synced = tokio::task::spawn_blocking(finish).await;
+        // Remove the temporary directory only after the database is closed.
         drop(self.temporary);
         synced.unwrap_or_else(|e| Err(NodeError::Stopped { part: "storage", reason: e.to_string() }))
     }
 
-    /// The ledger, for tests and tools in the same process.
+    /// Returns the ledger, for tests and tools in the same process.
     pub fn ledger(&self) -> &Ledger {
         &self.ledger
     }
 }
 
-/// Reads the settings again at every SIGHUP, until the node ends.
-async fn reload_at_hangups(reloader: Reloader, shutdown: Shutdown) {
+/// Reloads the settings on every SIGHUP until shutdown.
+async fn reload_on_sighup(reloader: Reloader, shutdown: Shutdown) {
     loop {
         tokio::select! {
-            () = shutdown.begun() => return,
-            () = shutdown.hung_up() => reloader.reload_and_tell().await,
+            () = shutdown.triggered() => return,
+            () = shutdown.hung_up() => reloader.reload_and_log().await,
         }
     }
 }
 
-/// Binds the servers: JSON-RPC, and the page of metrics if one is wanted.
+/// Binds the JSON-RPC servers and, if configured, the metrics server.
 async fn serve(
     config: &NodeConfig,
     context: RpcContext,
     source: MetricsSource,
     shutdown: &Shutdown,
 ) -> Result<(RpcHandle, Option<SocketAddr>, Option<JoinHandle<()>>), NodeError> {
-    let failed = |source| NodeError::Serve { what: "JSON-RPC (--http.port, --ws.port)".into(), source };
-    let rpc = pervade_rpc::serve(config.rpc_config()?, context).await.map_err(failed)?;
+    let bind_failed = |source| NodeError::Serve { what: "JSON-RPC (--http.port, --ws.port)".into(), source };
+    let rpc = pervade_rpc::serve(config.rpc_config()?, context).await.map_err(bind_failed)?;
     let Some(addr) = config.operator.metrics else { return Ok((rpc, None, None)) };
     let (bound, server) = metrics::serve(addr, source, shutdown.clone()).await?;
     Ok((rpc, Some(bound), Some(server)))
@@ -348,38 +349,39 @@ fn cluster_settings(
     config: &NodeConfig,
     datadir: &DataDir,
     key: Option<PrivateKeySigner>,
-    answers: Arc<Answers>,
+    responses: Arc<ResponsePool>,
 ) -> Result<ClusterSettings, NodeError> {
     Ok(ClusterSettings {
         network: config.network_config(datadir.root())?,
-        folder: datadir.consensus(),
+        directory: datadir.consensus(),
         key,
         signer: config.signer(),
         declared_unsigned: config.validator.unsigned,
         snapshots: config.network.snapshots.then(|| datadir.snapshots()),
         backfill: config.network.backfill,
-        answers,
+        responses,
     })
 }
 
-/// Recovery after a crash executes blocks: not on a runtime's thread.
+/// Opens the ledger on a blocking thread, because crash recovery executes blocks.
 async fn open_ledger(spec: Arc<ChainSpec>, storage: Storage) -> Result<Ledger, NodeError> {
     let opened = tokio::task::spawn_blocking(move || Ledger::open(spec, storage)).await;
     opened.unwrap_or_else(|e| Err(NodeError::Stopped { part: "recovery", reason: e.to_string() }))
 }
 
-/// Completes when pool or storage cannot write any more.
-async fn failed(pool: &TxPool, storage: &Storage) -> NodeError {
+/// Waits until the transaction pool or storage can no longer write, and returns the error.
+async fn write_failure(pool: &TxPool, storage: &Storage) -> NodeError {
     let failures = storage.watch_failure();
     let (sender, reason) = oneshot::channel();
-    // A thread of its own, not the runtime's, which would wait for it at its end. It ends when storage is closed.
+    // Use a dedicated thread, because the runtime would wait for a blocking task on shutdown. The thread exits when
+    // storage is closed.
     let watch = thread::Builder::new().name("storage-watch".into()).spawn(move || {
         if let Ok(reason) = failures.recv() {
             let _ = sender.send(reason);
         }
     });
     if let Err(error) = watch {
-        return NodeError::Stopped { part: "the watch over storage", reason: error.to_string() };
+        return NodeError::Stopped { part: "the storage monitor", reason: error.to_string() };
     }
     tokio::select! {
         error = pool.failure() => error.into(),

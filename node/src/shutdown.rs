@@ -1,5 +1,7 @@
-//! Signals: the first SIGINT or SIGTERM asks for an orderly end, the second ends at once. SIGHUP opens the log file anew and has
-//! the settings read again.
+//! Graceful shutdown and signal handling.
+//!
+//! The first SIGINT or SIGTERM triggers a graceful shutdown, and the second exits immediately. SIGHUP reopens the log
+//! file and reloads the settings.
 use crate::{NodeError, logging};
 use std::{io::IsTerminal, sync::Arc};
 use tokio::{
@@ -7,71 +9,74 @@ use tokio::{
     sync::{Notify, watch},
 };
 
-/// Exit code after the second signal, as shells report SIGINT.
-const EXIT_CODE_FORCED: i32 = 130;
-
-/// Tells everything that runs that it must end. Clones hear the same.
+/// A shutdown signal for all running tasks. Clones share it.
 #[derive(Clone)]
 pub struct Shutdown {
-    begun: watch::Sender<bool>,
+    triggered: watch::Sender<bool>,
     hung_up: Arc<Notify>,
 }
 
 impl Default for Shutdown {
     fn default() -> Self {
-        Self { begun: watch::Sender::new(false), hung_up: Arc::default() }
+        Self { triggered: watch::Sender::new(false), hung_up: Arc::default() }
     }
 }
 
 impl Shutdown {
-    /// Begins the end; more than once does no harm.
-    pub fn begin(&self) {
-        self.begun.send_replace(true);
+    /// Triggers the shutdown. Repeated calls have no further effect.
+    pub fn trigger(&self) {
+        self.triggered.send_replace(true);
     }
 
-    /// Whether the end has begun.
-    pub fn has_begun(&self) -> bool {
-        *self.begun.borrow()
+    /// Returns whether the shutdown has been triggered.
+    pub fn is_triggered(&self) -> bool {
+        *self.triggered.borrow()
     }
 
-    /// Completes when the end begins.
-    pub async fn begun(&self) {
-        let mut begun = self.begun.subscribe();
-        // The sender lives in `self`: waiting cannot fail.
-        let _ = begun.wait_for(|begun| *begun).await;
+    /// Waits until the shutdown is triggered.
+    pub async fn triggered(&self) {
+        let mut triggered = self.triggered.subscribe();
+        // Waiting cannot fail, because `self` holds the sender.
+        let _ = triggered.wait_for(|triggered| *triggered).await;
     }
 
-    /// Completes at a SIGHUP that does not end the node.
+    /// Waits for a SIGHUP that does not shut the node down.
     pub async fn hung_up(&self) {
         self.hung_up.notified().await;
     }
 
-    /// Begins the end when standard input ends: with the process that holds its other end, however that ends.
+    /// Triggers the shutdown when standard input is closed. This ties the process to a parent that holds the other end
+    /// of the pipe, even if the parent is killed.
     ///
     /// # Errors
-    /// The thread that reads cannot be created.
+    /// Returns an error if the reader thread cannot be spawned.
     pub fn on_end_of_input(&self) -> Result<(), NodeError> {
         let shutdown = self.clone();
         let watch = move || {
-            // Nothing is expected to be written there. An error is an end too.
+            // No input is expected. A read error also counts as the end of input.
             let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-            tracing::info!("stopping: standard input has ended");
-            shutdown.begin();
+            tracing::info!("standard input closed, shutting down");
+            shutdown.trigger();
         };
-        let spawned = std::thread::Builder::new().name("lifeline".into()).spawn(watch);
-        spawned.map(|_| ()).map_err(|e| NodeError::Stopped { part: "the lifeline", reason: e.to_string() })
+        let spawned = std::thread::Builder::new().name("stdin-monitor".into()).spawn(watch);
+        spawned
+            .map(|_| ())
+            .map_err(|e| NodeError::Stopped { part: "the standard input monitor", reason: e.to_string() })
     }
 
-    /// Begins the end at the first SIGINT or SIGTERM; exits the process at the second. At a SIGHUP the log file is opened anew,
-    /// and [`Self::hung_up`] completes.
+    /// Installs the signal handlers. The first SIGINT or SIGTERM triggers the shutdown, and the second calls
+    /// `force_exit`. SIGHUP reopens the log file and completes [`Self::hung_up`].
+    ///
+    /// `force_exit` must end the process without running C++ static destructors, because other threads may still be
+    /// using RocksDB.
     ///
     /// # Errors
-    /// The handlers cannot be installed.
-    pub fn on_signals(&self) -> Result<(), NodeError> {
-        let wrong = |e: std::io::Error| NodeError::Stopped { part: "signal handling", reason: e.to_string() };
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(wrong)?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(wrong)?;
-        let mut hangup = signal(SignalKind::hangup()).map_err(wrong)?;
+    /// Returns an error if a handler cannot be installed.
+    pub fn on_signals(&self, force_exit: fn() -> !) -> Result<(), NodeError> {
+        let failed = |e: std::io::Error| NodeError::Stopped { part: "signal handling", reason: e.to_string() };
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+        let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+        let mut hangup = signal(SignalKind::hangup()).map_err(failed)?;
         let shutdown = self.clone();
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
@@ -80,31 +85,31 @@ impl Shutdown {
         });
         let shutdown = self.clone();
         tokio::spawn(async move {
-            let name = either(&mut interrupt, &mut terminate).await;
-            tracing::info!(signal = name, "stopping; a second signal stops at once");
-            shutdown.begin();
-            either(&mut interrupt, &mut terminate).await;
-            std::process::exit(EXIT_CODE_FORCED);
+            let name = next_signal(&mut interrupt, &mut terminate).await;
+            tracing::info!(signal = name, "shutting down; send the signal again to exit immediately");
+            shutdown.trigger();
+            next_signal(&mut interrupt, &mut terminate).await;
+            force_exit();
         });
         Ok(())
     }
 
-    /// Tools that rotate logs send it, and so does a terminal that is closed.
+    /// Handles SIGHUP, which is sent by log rotation tools and when the terminal closes.
     fn on_hangup(&self) {
         match logging::reopen() {
-            Ok(true) => tracing::info!("the log file is opened anew"),
+            Ok(true) => tracing::info!("reopened log file"),
             Ok(false) if std::io::stderr().is_terminal() => {
-                tracing::info!("stopping: the terminal is closed");
-                return self.begin();
+                tracing::info!("terminal closed, shutting down");
+                return self.trigger();
             }
             Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "the log file cannot be opened anew: lines still go to the old one"),
+            Err(error) => tracing::warn!(%error, "failed to reopen log file; still writing to the old one"),
         }
         self.hung_up.notify_one();
     }
 }
 
-async fn either(interrupt: &mut Signal, terminate: &mut Signal) -> &'static str {
+async fn next_signal(interrupt: &mut Signal, terminate: &mut Signal) -> &'static str {
     tokio::select! {
         _ = interrupt.recv() => "SIGINT",
         _ = terminate.recv() => "SIGTERM",
@@ -116,16 +121,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn everyone_hears_the_end_even_those_who_ask_later() {
+    async fn early_and_late_waiters_see_shutdown() {
         let shutdown = Shutdown::default();
         let early = tokio::spawn({
             let shutdown = shutdown.clone();
-            async move { shutdown.begun().await }
+            async move { shutdown.triggered().await }
         });
-        assert!(!shutdown.has_begun());
-        shutdown.begin();
+        assert!(!shutdown.is_triggered());
+        shutdown.trigger();
         early.await.unwrap();
-        shutdown.begun().await;
-        assert!(shutdown.has_begun());
+        shutdown.triggered().await;
+        assert!(shutdown.is_triggered());
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates and keys in PEM files, and servers that show one to whoever asks.
+//! Loads PEM certificates and keys, and builds the TLS configuration of the JSON-RPC servers.
 use crate::{NodeError, keys::check_mode};
 use rustls::{
     ServerConfig,
@@ -8,37 +8,37 @@ use rustls::{
 };
 use std::{path::Path, sync::Arc};
 
-/// What HTTP is spoken over TLS, the best first (ALPN).
+/// The ALPN protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// For a server of HTTP; `key` may be the certificate's file.
+/// Builds the TLS configuration of an HTTP server. `key` may be the same file as `certificate`.
 ///
 /// # Errors
-/// A file cannot be used, or the key is not the certificate's.
+/// Returns an error if a file is invalid or the key does not match the certificate.
 pub(crate) fn server(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, NodeError> {
     const FIELDS: [&str; 2] = ["rpc.tls-cert", "rpc.tls-key"];
-    let unfit = |error| wrong(certificate, FIELDS[0], error);
+    let tls_error = |error| invalid_file(certificate, FIELDS[0], error);
     let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_protocol_versions(&[&TLS13, &TLS12]).map_err(unfit)?.with_no_client_auth();
+    let builder = builder.with_protocol_versions(&[&TLS13, &TLS12]).map_err(tls_error)?.with_no_client_auth();
     let (chain, key) = (certificates(certificate, FIELDS[0])?, private_key(key, FIELDS[1])?);
-    let mut settings = builder.with_single_cert(chain, key).map_err(unfit)?;
+    let mut settings = builder.with_single_cert(chain, key).map_err(tls_error)?;
     settings.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
     Ok(Arc::new(settings))
 }
 
-/// All certificates of a PEM file, one at least.
+/// Reads all certificates from a PEM file, which must contain at least one.
 pub(crate) fn certificates(file: &Path, field: &str) -> Result<Vec<CertificateDer<'static>>, NodeError> {
     let read = || CertificateDer::pem_file_iter(file)?.collect::<Result<Vec<_>, _>>();
-    let found = read().map_err(|error| wrong(file, field, error))?;
-    if found.is_empty() { Err(wrong(file, field, "has no certificate in PEM")) } else { Ok(found) }
+    let found = read().map_err(|error| invalid_file(file, field, error))?;
+    if found.is_empty() { Err(invalid_file(file, field, "contains no PEM certificate")) } else { Ok(found) }
 }
 
-/// The key in a PEM file that nobody else can read.
+/// Reads a private key from a PEM file that other users cannot access.
 pub(crate) fn private_key(file: &Path, field: &'static str) -> Result<PrivateKeyDer<'static>, NodeError> {
     check_mode(file, field)?;
-    PrivateKeyDer::from_pem_file(file).map_err(|error| wrong(file, field, format!("key: {error}")))
+    PrivateKeyDer::from_pem_file(file).map_err(|error| invalid_file(file, field, format!("key: {error}")))
 }
 
-pub(crate) fn wrong(file: &Path, field: &str, reason: impl ToString) -> NodeError {
+pub(crate) fn invalid_file(file: &Path, field: &str, reason: impl ToString) -> NodeError {
     NodeError::Key { file: file.to_owned(), field: field.to_owned(), reason: reason.to_string() }
 }

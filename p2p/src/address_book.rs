@@ -1,7 +1,7 @@
-//! Peers whose addresses are known, and when each is to be dialled next.
+//! The addresses of known peers and the schedule for dialing them.
 //!
-//! Trusted peers are dialled for ever, boot nodes as long as the node runs; a learned peer is forgotten after
-//! [`LEARNED_FAILURES_MAX`] failures in a row. Each failure doubles the pause before the next attempt.
+//! Trusted peers and boot nodes are retried indefinitely. A learned peer is removed after [`LEARNED_FAILURES_MAX`]
+//! consecutive failures. Each failure doubles the backoff before the next attempt.
 use crate::{
     config::{is_dialable, without_peer},
     limits,
@@ -13,41 +13,41 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// First pause after a failure or a lost connection.
-const PAUSE_FIRST: Duration = Duration::from_secs(1);
-/// Longest pause before a trusted peer is dialled again: a cluster that was split heals within it.
-const PAUSE_TRUSTED_MAX: Duration = Duration::from_secs(4);
-/// Longest pause before another peer is dialled again.
-const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// Failures in a row after which a learned peer is forgotten.
+/// The backoff after the first failure or a lost connection.
+const BACKOFF_INITIAL: Duration = Duration::from_secs(1);
+/// The maximum backoff for a trusted peer. It bounds the time that a partitioned cluster needs to reconnect.
+const BACKOFF_TRUSTED_MAX: Duration = Duration::from_secs(4);
+/// The maximum backoff for other peers.
+const BACKOFF_MAX: Duration = Duration::from_secs(600);
+/// The number of consecutive failures after which a learned peer is removed.
 const LEARNED_FAILURES_MAX: u32 = 8;
 
-/// How a peer's address became known. Later ones count more.
+/// The source of a peer's address, in ascending order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Origin {
-    /// Told by a peer, or by itself.
+pub(crate) enum AddressOrigin {
+    /// Learned through peer exchange or from the peer itself.
     Learned,
-    /// A boot node of the configuration.
+    /// A configured boot node.
     Boot,
-    /// A trusted peer of the configuration, or added by the operator.
+    /// A trusted peer that the operator configured or added at runtime.
     Trusted,
 }
 
-/// What is known of one peer.
+/// The address book entry of one peer.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Known {
+pub(crate) struct KnownPeer {
     pub(crate) addresses: Vec<Multiaddr>,
-    pub(crate) origin: Origin,
-    /// Unix time of the last good connection, seconds; 0 for never.
+    pub(crate) origin: AddressOrigin,
+    /// The time of the last successful connection, in Unix seconds, or 0 if there has been none.
     pub(crate) last_seen: u64,
     failures: u32,
     next_dial: Instant,
 }
 
-/// All known peers, at most [`limits::ADDRESS_BOOK_PEERS_MAX`].
+/// The known peers, limited to [`limits::ADDRESS_BOOK_PEERS_MAX`].
 #[derive(Debug, Default)]
 pub(crate) struct AddressBook {
-    peers: BTreeMap<PeerId, Known>,
+    peers: BTreeMap<PeerId, KnownPeer>,
     changed: bool,
 }
 
@@ -56,29 +56,29 @@ impl AddressBook {
         self.peers.len()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Known)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PeerId, &KnownPeer)> {
         self.peers.iter()
     }
 
-    /// Whether anything worth writing changed since the last call.
+    /// Returns whether any persisted data has changed since the last call.
     pub(crate) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)
     }
 
-    /// Adds an address. Whether it is kept: not if it cannot be dialled, nor if there is no room.
+    /// Adds an address. Returns `false` if it is not dialable or there is no capacity for it.
     pub(crate) fn add(
         &mut self,
         peer: PeerId,
         address: &Multiaddr,
-        origin: Origin,
+        origin: AddressOrigin,
         last_seen: u64,
         now: Instant,
     ) -> bool {
-        if !is_dialable(address) || (!self.peers.contains_key(&peer) && !self.make_room(origin)) {
+        if !is_dialable(address) || (!self.peers.contains_key(&peer) && !self.reserve(origin)) {
             return false;
         }
         let address = without_peer(address);
-        let new = || Known { addresses: Vec::new(), origin, last_seen, failures: 0, next_dial: now };
+        let new = || KnownPeer { addresses: Vec::new(), origin, last_seen, failures: 0, next_dial: now };
         let known = self.peers.entry(peer).or_insert_with(new);
         known.origin = known.origin.max(origin);
         known.last_seen = known.last_seen.max(last_seen);
@@ -86,14 +86,14 @@ impl AddressBook {
             return true;
         }
         if known.addresses.len() >= limits::ADDRESSES_PER_PEER_MAX {
-            if origin == Origin::Learned {
+            if origin == AddressOrigin::Learned {
                 return false;
             }
             known.addresses.pop();
         }
-        // What the operator says is tried first.
-        let place = if origin == Origin::Learned { known.addresses.len() } else { 0 };
-        known.addresses.insert(place, address);
+        // Configured addresses are tried first.
+        let index = if origin == AddressOrigin::Learned { known.addresses.len() } else { 0 };
+        known.addresses.insert(index, address);
         self.changed = true;
         true
     }
@@ -102,7 +102,7 @@ impl AddressBook {
         self.changed |= self.peers.remove(peer).is_some();
     }
 
-    /// A connection to the peer stands, over that address if this node dialled it.
+    /// Records a successful connection. `address` is the address that worked, if this node dialed.
     pub(crate) fn connected(&mut self, peer: &PeerId, address: Option<&Multiaddr>, unix_seconds: u64) {
         let Some(known) = self.peers.get_mut(peer) else { return };
         known.failures = 0;
@@ -114,29 +114,31 @@ impl AddressBook {
         }
     }
 
-    /// The last connection to the peer is gone, or a dial failed. It is tried again after a pause.
+    /// Records a failed dial or the loss of the last connection, and schedules a retry.
     pub(crate) fn failed(&mut self, peer: &PeerId, now: Instant) {
         let Some(known) = self.peers.get_mut(peer) else { return };
         known.failures = known.failures.saturating_add(1);
-        known.next_dial = now.checked_add(pause(known.origin, known.failures)).unwrap_or(now);
-        if known.origin == Origin::Learned && known.failures >= LEARNED_FAILURES_MAX {
+        known.next_dial = now.checked_add(backoff(known.origin, known.failures)).unwrap_or(now);
+        if known.origin == AddressOrigin::Learned && known.failures >= LEARNED_FAILURES_MAX {
             self.remove(peer);
         }
     }
 
-    /// The peer is of no use for now (another chain, banned): the longest pause, and none is wasted on a learned one.
-    pub(crate) fn useless(&mut self, peer: &PeerId, now: Instant) {
+    /// Handles a peer that is banned or on another chain. A learned peer is removed, and any other gets a long backoff.
+    pub(crate) fn mark_unusable(&mut self, peer: &PeerId, now: Instant) {
         let Some(known) = self.peers.get_mut(peer) else { return };
-        if known.origin == Origin::Learned {
+        if known.origin == AddressOrigin::Learned {
             self.remove(peer);
         } else {
             known.failures = known.failures.saturating_add(LEARNED_FAILURES_MAX);
-            known.next_dial = now.checked_add(pause(known.origin, known.failures)).unwrap_or(now);
+            known.next_dial = now.checked_add(backoff(known.origin, known.failures)).unwrap_or(now);
         }
     }
 
-    /// Peers to dial at `now`, with their addresses: all due trusted ones, and of the others up to `others_max`, those
-    /// that were seen most recently first. Each is due again after a pause, whether the dial fails or is not heard of.
+    /// Returns the peers to dial at `now`, with their addresses.
+    ///
+    /// The result contains all trusted peers that are due and up to `others_max` other peers, with boot nodes first and
+    /// then the most recently seen. Each peer becomes due again after a timeout, even if the dial reports no result.
     pub(crate) fn due(
         &mut self,
         now: Instant,
@@ -146,28 +148,28 @@ impl AddressBook {
         let waiting = self.peers.iter().filter(|(peer, known)| known.next_dial <= now && !skip(peer));
         let mut waiting: Vec<_> = waiting.map(|(peer, known)| (*peer, known.origin, known.last_seen)).collect();
         waiting.sort_by_key(|(_, origin, last_seen)| std::cmp::Reverse((*origin, *last_seen)));
-        let trusted = waiting.iter().filter(|(_, origin, _)| *origin == Origin::Trusted).count();
+        let trusted = waiting.iter().filter(|(_, origin, _)| *origin == AddressOrigin::Trusted).count();
         waiting.truncate(trusted.saturating_add(others_max));
         let mut due = Vec::with_capacity(waiting.len());
         for (peer, ..) in waiting {
             let Some(known) = self.peers.get_mut(&peer) else { continue };
-            // Until the dial's outcome is known.
+            // Prevent another dial until this one has completed or timed out.
             known.next_dial = now.checked_add(limits::CONNECTION_UPGRADE_TIMEOUT).unwrap_or(now);
             due.push((peer, known.addresses.clone()));
         }
         due
     }
 
-    /// Makes room for one more by forgetting the learned peer that was seen longest ago.
-    fn make_room(&mut self, origin: Origin) -> bool {
+    /// Returns whether another peer fits, evicting the least recently seen learned peer if necessary.
+    fn reserve(&mut self, origin: AddressOrigin) -> bool {
         if self.peers.len() < limits::ADDRESS_BOOK_PEERS_MAX {
             return true;
         }
-        let learned = self.peers.iter().filter(|(_, known)| known.origin == Origin::Learned);
+        let learned = self.peers.iter().filter(|(_, known)| known.origin == AddressOrigin::Learned);
         let worst = learned.min_by_key(|(_, known)| (known.last_seen, u32::MAX.saturating_sub(known.failures)));
         match worst.map(|(peer, known)| (*peer, known.last_seen)) {
-            // A peer that was never seen does not displace one that was.
-            Some((peer, last_seen)) if origin > Origin::Learned || last_seen == 0 => {
+            // A new learned peer must not displace one that this node has connected to.
+            Some((peer, last_seen)) if origin > AddressOrigin::Learned || last_seen == 0 => {
                 self.remove(&peer);
                 true
             }
@@ -176,13 +178,14 @@ impl AddressBook {
     }
 }
 
-/// The pause after so many failures in a row, with up to a quarter of chance, so that peers do not dial in step.
-fn pause(origin: Origin, failures: u32) -> Duration {
-    let longest = if origin == Origin::Trusted { PAUSE_TRUSTED_MAX } else { PAUSE_MAX };
-    let doubled = PAUSE_FIRST.saturating_mul(1 << failures.saturating_sub(1).min(16));
-    let pause = doubled.min(longest);
-    let chance = rand::rng().random_range(0..=pause.as_millis() / 4);
-    pause.saturating_add(Duration::from_millis(u64::try_from(chance).unwrap_or(0)))
+/// Returns the backoff after `failures` consecutive failures, plus up to 25% jitter so that peers do not dial
+/// simultaneously.
+fn backoff(origin: AddressOrigin, failures: u32) -> Duration {
+    let longest = if origin == AddressOrigin::Trusted { BACKOFF_TRUSTED_MAX } else { BACKOFF_MAX };
+    let doubled = BACKOFF_INITIAL.saturating_mul(1 << failures.saturating_sub(1).min(16));
+    let backoff = doubled.min(longest);
+    let jitter = rand::rng().random_range(0..=backoff.as_millis() / 4);
+    backoff.saturating_add(Duration::from_millis(u64::try_from(jitter).unwrap_or(0)))
 }
 
 #[cfg(test)]
@@ -194,31 +197,34 @@ mod tests {
     }
 
     #[test]
-    fn a_trusted_peer_is_dialled_for_ever_with_growing_but_capped_pauses() {
+    fn redials_trusted_peer_indefinitely_with_capped_backoff() {
         let (mut book, peer, start) = (AddressBook::default(), PeerId::random(), Instant::now());
-        book.add(peer, &address(1), Origin::Trusted, 0, start);
+        book.add(peer, &address(1), AddressOrigin::Trusted, 0, start);
         let mut now = start;
-        let mut pauses = Vec::new();
+        let mut backoffs = Vec::new();
         for _ in 0..20 {
             assert_eq!(book.due(now, 0, |_| false), [(peer, vec![address(1)])]);
             assert_eq!(book.due(now, 0, |_| false), [], "one dial at a time");
             book.failed(&peer, now);
             let known = &book.peers[&peer];
-            pauses.push(known.next_dial - now);
+            backoffs.push(known.next_dial - now);
             now = known.next_dial;
         }
-        assert!(pauses[0] >= PAUSE_FIRST && pauses[0] <= PAUSE_FIRST * 5 / 4, "{pauses:?}");
-        assert!(pauses[2] >= PAUSE_FIRST * 4, "{pauses:?}");
-        assert!(pauses.iter().all(|pause| *pause <= PAUSE_TRUSTED_MAX * 5 / 4), "{pauses:?}");
+        assert!(backoffs[0] >= BACKOFF_INITIAL && backoffs[0] <= BACKOFF_INITIAL * 5 / 4, "{backoffs:?}");
+        assert!(backoffs[2] >= BACKOFF_INITIAL * 4, "{backoffs:?}");
+        assert!(backoffs.iter().all(|backoff| *backoff <= BACKOFF_TRUSTED_MAX * 5 / 4), "{backoffs:?}");
         book.connected(&peer, None, 7);
         book.failed(&peer, now);
-        assert!(book.peers[&peer].next_dial - now <= PAUSE_FIRST * 5 / 4, "success starts anew");
+        assert!(
+            book.peers[&peer].next_dial - now <= BACKOFF_INITIAL * 5 / 4,
+            "a successful connection should reset the backoff"
+        );
     }
 
     #[test]
-    fn a_learned_peer_is_forgotten_after_too_many_failures_and_not_before() {
+    fn removes_learned_peer_at_failure_limit() {
         let (mut book, peer, now) = (AddressBook::default(), PeerId::random(), Instant::now());
-        book.add(peer, &address(1), Origin::Learned, 0, now);
+        book.add(peer, &address(1), AddressOrigin::Learned, 0, now);
         for _ in 1..LEARNED_FAILURES_MAX {
             book.failed(&peer, now);
             assert_eq!(book.len(), 1);
@@ -228,43 +234,46 @@ mod tests {
     }
 
     #[test]
-    fn no_more_peers_and_addresses_than_allowed_are_kept() {
+    fn limits_peers_and_addresses() {
         let (mut book, now) = (AddressBook::default(), Instant::now());
         let seen = PeerId::random();
-        assert!(book.add(seen, &address(1), Origin::Learned, 5, now));
+        assert!(book.add(seen, &address(1), AddressOrigin::Learned, 5, now));
         for _ in 1..limits::ADDRESS_BOOK_PEERS_MAX {
-            assert!(book.add(PeerId::random(), &address(1), Origin::Learned, 0, now));
+            assert!(book.add(PeerId::random(), &address(1), AddressOrigin::Learned, 0, now));
         }
-        assert!(book.add(PeerId::random(), &address(1), Origin::Learned, 0, now), "one never seen makes room");
+        assert!(
+            book.add(PeerId::random(), &address(1), AddressOrigin::Learned, 0, now),
+            "a peer that was never seen should be evicted"
+        );
         assert_eq!(book.len(), limits::ADDRESS_BOOK_PEERS_MAX);
         assert!(book.peers.contains_key(&seen));
         for port in 2..=8 {
-            assert!(book.add(seen, &address(port), Origin::Learned, 5, now));
+            assert!(book.add(seen, &address(port), AddressOrigin::Learned, 5, now));
         }
-        assert!(!book.add(seen, &address(9), Origin::Learned, 5, now));
-        assert!(book.add(seen, &address(10), Origin::Trusted, 5, now));
+        assert!(!book.add(seen, &address(9), AddressOrigin::Learned, 5, now));
+        assert!(book.add(seen, &address(10), AddressOrigin::Trusted, 5, now));
         assert_eq!(book.peers[&seen].addresses.len(), limits::ADDRESSES_PER_PEER_MAX);
         assert_eq!(book.peers[&seen].addresses[0], address(10), "the operator's address is tried first");
     }
 
     #[test]
-    fn seen_peers_are_not_displaced_by_claims() {
+    fn learned_peer_does_not_displace_seen_peer() {
         let (mut book, now) = (AddressBook::default(), Instant::now());
         for _ in 0..limits::ADDRESS_BOOK_PEERS_MAX {
-            assert!(book.add(PeerId::random(), &address(1), Origin::Learned, 5, now));
+            assert!(book.add(PeerId::random(), &address(1), AddressOrigin::Learned, 5, now));
         }
-        assert!(!book.add(PeerId::random(), &address(1), Origin::Learned, 0, now));
-        assert!(book.add(PeerId::random(), &address(1), Origin::Boot, 0, now));
+        assert!(!book.add(PeerId::random(), &address(1), AddressOrigin::Learned, 0, now));
+        assert!(book.add(PeerId::random(), &address(1), AddressOrigin::Boot, 0, now));
     }
 
     #[test]
-    fn others_are_dialled_only_as_far_as_there_is_room_boot_nodes_first() {
+    fn dials_by_priority_up_to_limit() {
         let (mut book, now) = (AddressBook::default(), Instant::now());
         let [learned, seen, boot, trusted] = [(); 4].map(|()| PeerId::random());
-        book.add(learned, &address(1), Origin::Learned, 0, now);
-        book.add(seen, &address(2), Origin::Learned, 9, now);
-        book.add(boot, &address(3), Origin::Boot, 0, now);
-        book.add(trusted, &address(4), Origin::Trusted, 0, now);
+        book.add(learned, &address(1), AddressOrigin::Learned, 0, now);
+        book.add(seen, &address(2), AddressOrigin::Learned, 9, now);
+        book.add(boot, &address(3), AddressOrigin::Boot, 0, now);
+        book.add(trusted, &address(4), AddressOrigin::Trusted, 0, now);
         let peers = |due: Vec<(PeerId, Vec<Multiaddr>)>| due.into_iter().map(|(peer, _)| peer).collect::<Vec<_>>();
         assert_eq!(peers(book.due(now, 2, |_| false)), [trusted, boot, seen]);
         assert_eq!(peers(book.due(now, 2, |peer| *peer == learned)), []);

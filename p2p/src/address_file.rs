@@ -1,4 +1,4 @@
-//! The address book on disk.
+//! The on-disk format of the address book.
 //!
 //! ```text
 //! offset  bytes  address book, version 1, integers big-endian
@@ -6,19 +6,18 @@
 //!      8      2  version, 1
 //!     10      4  number of peers
 //!     14      …  peers, each:
-//!                  1  length p of the peer id
-//!                  p  peer id (multihash)
-//!                  8  Unix time of the last good connection, seconds; 0 for never
+//!                  1  length p of the peer ID
+//!                  p  peer ID (multihash)
+//!                  8  time of the last successful connection, Unix seconds; 0 for never
 //!                  1  number of addresses
-//!                  …  addresses, each: 2 length a, a multiaddr in binary
-//!   n-32     32  blake3 of everything before
+//!                  …  addresses, each: a 2-byte length, then a binary multiaddr
+//!   n-32     32  blake3 of all preceding bytes
 //! ```
 //!
-//! It holds nothing that cannot be learned again: a damaged file is put aside, and the node starts with the peers of its
-//! configuration.
+//! The file is only a cache. If it is corrupt, it is moved aside and the node starts with its configured peers.
 use crate::{
     NetworkError,
-    address_book::{AddressBook, Origin},
+    address_book::{AddressBook, AddressOrigin},
     limits,
 };
 use bytes::{Buf, BufMut};
@@ -32,10 +31,10 @@ use std::{
 use tracing::warn;
 
 const MAGIC: &[u8; 8] = b"pervaddr";
-/// Version of the file.
+/// The version of the address book file format.
 pub const ADDRESS_BOOK_VERSION: u16 = 1;
 const CHECKSUM_BYTES: usize = 32;
-/// A full address book with the longest addresses fits; nothing longer is read.
+/// The maximum file size, in bytes. It fits a full address book with the longest addresses.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 const _: () = assert!(
@@ -43,14 +42,15 @@ const _: () = assert!(
         <= FILE_BYTES_MAX
 );
 
-/// Reads the address book. A missing file is an empty book; a damaged one too, and is renamed to `….damaged`.
+/// Loads the address book. Returns an empty one if the file is missing or corrupt, and renames a corrupt file to
+/// `*.corrupt`.
 ///
 /// # Errors
-/// [`NetworkError::File`] if the file is there and cannot be read or put aside.
+/// Returns [`NetworkError::File`] if the file exists but cannot be read or renamed.
 pub(crate) fn load(file: &Path, now: Instant) -> Result<AddressBook, NetworkError> {
     let error = |error| NetworkError::File { file: file.to_owned(), error };
     let read = match fs::metadata(file) {
-        Ok(metadata) if metadata.len() > FILE_BYTES_MAX => Err("it is too long"),
+        Ok(metadata) if metadata.len() > FILE_BYTES_MAX => Err("file is too large"),
         Ok(_) => decode(&fs::read(file).map_err(error)?, now),
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(AddressBook::default()),
         Err(other) => return Err(error(other)),
@@ -58,33 +58,33 @@ pub(crate) fn load(file: &Path, now: Instant) -> Result<AddressBook, NetworkErro
     match read {
         Ok(book) => Ok(book),
         Err(problem) => {
-            let aside = file.with_extension("damaged");
-            warn!(file = %file.display(), kept_as = %aside.display(), problem,
-                "the address book is damaged; starting with the peers of the configuration");
-            fs::rename(file, aside).map_err(error)?;
+            let backup = file.with_extension("corrupt");
+            warn!(file = %file.display(), kept_as = %backup.display(), problem,
+                "address book is corrupt; starting with the configured peers");
+            fs::rename(file, backup).map_err(error)?;
             Ok(AddressBook::default())
         }
     }
 }
 
-/// Writes the address book aside and renames it, so that a crash leaves the old or the new one.
+/// Writes the address book atomically, through a temporary file.
 ///
 /// # Errors
-/// [`NetworkError::File`].
+/// Returns [`NetworkError::File`] if I/O fails.
 pub(crate) fn save(file: &Path, encoded: &[u8]) -> Result<(), NetworkError> {
     let write = || {
-        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        fs::create_dir_all(folder)?;
-        let aside = file.with_extension("new");
-        let mut handle = fs::File::create(&aside)?;
+        let directory = file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        fs::create_dir_all(directory)?;
+        let temporary = file.with_extension("new");
+        let mut handle = fs::File::create(&temporary)?;
         handle.write_all(encoded)?;
         handle.sync_all()?;
-        fs::rename(&aside, file)
+        fs::rename(&temporary, file)
     };
     write().map_err(|error| NetworkError::File { file: file.to_owned(), error })
 }
 
-/// The bytes of the drawing above. Peers without an address, and those that nobody ever reached, are left out.
+/// Encodes the address book, omitting peers that have no address or have never been connected.
 pub(crate) fn encode(book: &AddressBook) -> Vec<u8> {
     let mut peers = Vec::new();
     let mut count: u32 = 0;
@@ -112,24 +112,24 @@ pub(crate) fn encode(book: &AddressBook) -> Vec<u8> {
 }
 
 fn decode(file: &[u8], now: Instant) -> Result<AddressBook, &'static str> {
-    let split = file.len().checked_sub(CHECKSUM_BYTES).ok_or("it is too short")?;
+    let split = file.len().checked_sub(CHECKSUM_BYTES).ok_or("file is too short")?;
     let (mut content, checksum) = file.split_at(split);
     if blake3::hash(content).as_bytes() != checksum {
-        return Err("its checksum does not match");
+        return Err("checksum mismatch");
     }
     if content.len() < MAGIC.len().saturating_add(6) || content.copy_to_bytes(MAGIC.len())[..] != MAGIC[..] {
-        return Err("it is not an address book");
+        return Err("not an address book file");
     }
     if content.get_u16() != ADDRESS_BOOK_VERSION {
-        return Err("it is of another version");
+        return Err("unsupported version");
     }
     let count = content.get_u32();
     let mut book = AddressBook::default();
     for _ in 0..count {
-        decode_peer(&mut content, &mut book, now).ok_or("a peer in it cannot be read")?;
+        decode_peer(&mut content, &mut book, now).ok_or("malformed peer entry")?;
     }
     if content.has_remaining() {
-        return Err("it is longer than it says");
+        return Err("trailing bytes");
     }
     book.take_changed();
     Ok(book)
@@ -142,7 +142,7 @@ fn decode_peer(content: &mut &[u8], book: &mut AddressBook, now: Instant) -> Opt
     for _ in 0..content.try_get_u8().ok()? {
         let length = usize::from(content.try_get_u16().ok()?);
         let address = Multiaddr::try_from(take(content, length)?).ok()?;
-        book.add(peer, &address, Origin::Learned, last_seen, now);
+        book.add(peer, &address, AddressOrigin::Learned, last_seen, now);
     }
     Some(())
 }
@@ -160,13 +160,13 @@ mod tests {
         let mut book = AddressBook::default();
         let peer = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5".parse().unwrap();
         for address in ["/ip4/192.0.2.1/tcp/30303", "/ip4/192.0.2.1/udp/30303/quic-v1"] {
-            book.add(peer, &address.parse().unwrap(), Origin::Boot, 1_700_000_000, Instant::now());
+            book.add(peer, &address.parse().unwrap(), AddressOrigin::Boot, 1_700_000_000, Instant::now());
         }
         book
     }
 
     #[test]
-    fn the_file_has_its_golden_bytes() {
+    fn encoding_matches_golden_bytes() {
         let golden = hex!(
             "7065727661646472" "0001" "00000001"
             "26" "002408011220" "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
@@ -180,9 +180,9 @@ mod tests {
     }
 
     #[test]
-    fn a_book_survives_a_restart() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("network/peers");
+    fn address_book_survives_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("network/peers");
         assert_eq!(load(&file, Instant::now()).unwrap().len(), 0);
         save(&file, &encode(&book())).unwrap();
         let read = load(&file, Instant::now()).unwrap();
@@ -193,9 +193,9 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed_and_the_file_put_aside() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("peers");
+    fn detects_corruption_and_moves_file_aside() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("peers");
         let good = encode(&book());
         for bit in 0..good.len() * 8 {
             let mut bytes = good.clone();
@@ -208,15 +208,15 @@ mod tests {
         fs::write(&file, &good[1..]).unwrap();
         assert_eq!(load(&file, Instant::now()).unwrap().len(), 0);
         assert!(!file.exists());
-        assert_eq!(fs::read(file.with_extension("damaged")).unwrap(), good[1..]);
+        assert_eq!(fs::read(file.with_extension("corrupt")).unwrap(), good[1..]);
     }
 
     #[test]
-    fn a_count_that_promises_more_than_there_is_is_damage() {
+    fn rejects_overstated_peer_count() {
         let mut bytes = encode(&AddressBook::default());
         bytes.truncate(bytes.len() - CHECKSUM_BYTES);
         bytes[10..14].copy_from_slice(&u32::MAX.to_be_bytes());
         bytes.extend(*blake3::hash(&bytes).as_bytes());
-        assert_eq!(decode(&bytes, Instant::now()).unwrap_err(), "a peer in it cannot be read");
+        assert_eq!(decode(&bytes, Instant::now()).unwrap_err(), "malformed peer entry");
     }
 }

@@ -1,70 +1,71 @@
-//! What waits in a queue, by peer: nobody can crowd out the others.
+//! Per-peer accounting for a queue, so that one peer cannot crowd out the others.
 use crate::limits;
 use libp2p::PeerId;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Messages and bytes.
+/// A number of messages and their total size.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Amount {
+struct QueueUsage {
     messages: usize,
     bytes: usize,
 }
 
-/// Counts what waits, at both ends of a queue. The queue itself bounds the messages of all peers together.
+/// The usage counters of a queue, shared by its sender and receiver. The queue's own capacity limits the total number
+/// of messages.
 #[derive(Debug, Clone)]
 pub(crate) struct Backlog {
-    of_peer_max: Amount,
-    waiting: Arc<Mutex<Waiting>>,
+    per_peer_max: QueueUsage,
+    state: Arc<Mutex<BacklogState>>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct BacklogState {
     bytes: usize,
-    /// Of each peer of which something waits.
-    of_peers: BTreeMap<PeerId, Amount>,
+    /// The usage of each peer that has queued messages.
+    per_peer: BTreeMap<PeerId, QueueUsage>,
 }
 
 impl Backlog {
-    /// One peer may have all.
+    /// Creates a backlog in which one peer may fill the whole queue.
     pub(crate) fn shared() -> Self {
-        Self::new(Amount { messages: usize::MAX, bytes: limits::QUEUE_BYTES_MAX })
+        Self::new(QueueUsage { messages: usize::MAX, bytes: limits::QUEUE_BYTES_MAX })
     }
 
-    /// One peer may have so many messages, and half of the bytes.
-    pub(crate) fn fair(messages_of_peer_max: usize) -> Self {
-        Self::new(Amount { messages: messages_of_peer_max, bytes: limits::QUEUE_BYTES_MAX / 2 })
+    /// Creates a backlog that limits each peer to the given number of messages and half of the bytes.
+    pub(crate) fn fair(messages_per_peer_max: usize) -> Self {
+        Self::new(QueueUsage { messages: messages_per_peer_max, bytes: limits::QUEUE_BYTES_MAX / 2 })
     }
 
-    fn new(of_peer_max: Amount) -> Self {
-        Self { of_peer_max, waiting: Arc::default() }
+    fn new(per_peer_max: QueueUsage) -> Self {
+        Self { per_peer_max, state: Arc::default() }
     }
 
-    /// Whether there is room for a message of a peer, which then takes it.
-    pub(crate) fn take(&self, peer: PeerId, bytes: usize) -> bool {
-        let mut waiting = self.waiting.lock();
-        let of_peer = waiting.of_peers.get(&peer).copied().unwrap_or_default();
-        let after = Amount { messages: of_peer.messages.saturating_add(1), bytes: of_peer.bytes.saturating_add(bytes) };
-        let all_bytes = waiting.bytes.saturating_add(bytes);
+    /// Reserves capacity for a peer's message. Returns `false` if that would exceed a limit.
+    pub(crate) fn reserve(&self, peer: PeerId, bytes: usize) -> bool {
+        let mut state = self.state.lock();
+        let usage = state.per_peer.get(&peer).copied().unwrap_or_default();
+        let after = QueueUsage { messages: usage.messages.saturating_add(1), bytes: usage.bytes.saturating_add(bytes) };
+        let all_bytes = state.bytes.saturating_add(bytes);
         let fits = all_bytes <= limits::QUEUE_BYTES_MAX
-            && after.messages <= self.of_peer_max.messages
-            && after.bytes <= self.of_peer_max.bytes;
+            && after.messages <= self.per_peer_max.messages
+            && after.bytes <= self.per_peer_max.bytes;
         if fits {
-            waiting.bytes = all_bytes;
-            waiting.of_peers.insert(peer, after);
+            state.bytes = all_bytes;
+            state.per_peer.insert(peer, after);
         }
         fits
     }
 
-    /// A message of a peer waits no longer.
-    pub(crate) fn give_back(&self, peer: PeerId, bytes: usize) {
-        let mut waiting = self.waiting.lock();
-        waiting.bytes = waiting.bytes.saturating_sub(bytes);
-        let Some(of_peer) = waiting.of_peers.get_mut(&peer) else { return };
-        of_peer.messages = of_peer.messages.saturating_sub(1);
-        of_peer.bytes = of_peer.bytes.saturating_sub(bytes);
-        if of_peer.messages == 0 {
-            waiting.of_peers.remove(&peer);
+    /// Releases the capacity of a message that has left the queue.
+    pub(crate) fn release(&self, peer: PeerId, bytes: usize) {
+        let mut state = self.state.lock();
+        state.bytes = state.bytes.saturating_sub(bytes);
+        let Some(usage) = state.per_peer.get_mut(&peer) else { return };
+        usage.messages = usage.messages.saturating_sub(1);
+        usage.bytes = usage.bytes.saturating_sub(bytes);
+        if usage.messages == 0 {
+            state.per_peer.remove(&peer);
         }
     }
 }
@@ -74,37 +75,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_has_its_messages_and_not_one_more_until_one_is_taken_out() {
+    fn limits_messages_per_peer_until_released() {
         let (backlog, flooder, other) = (Backlog::fair(3), PeerId::random(), PeerId::random());
         for _ in 0..3 {
-            assert!(backlog.take(flooder, 10));
+            assert!(backlog.reserve(flooder, 10));
         }
-        assert!(!backlog.take(flooder, 10));
-        assert!(backlog.take(other, 10), "the others have theirs");
-        backlog.give_back(flooder, 10);
-        assert!(backlog.take(flooder, 10));
-        assert!(!backlog.take(flooder, 10));
+        assert!(!backlog.reserve(flooder, 10));
+        assert!(backlog.reserve(other, 10), "other peers should be unaffected");
+        backlog.release(flooder, 10);
+        assert!(backlog.reserve(flooder, 10));
+        assert!(!backlog.reserve(flooder, 10));
     }
 
     #[test]
-    fn a_peer_has_half_of_the_bytes_and_all_together_have_all() {
+    fn limits_bytes_per_peer_and_in_total() {
         let (backlog, half) = (Backlog::fair(usize::MAX), limits::QUEUE_BYTES_MAX / 2);
         let [first, second, third] = [(); 3].map(|()| PeerId::random());
-        assert!(backlog.take(first, half) && !backlog.take(first, 1));
-        assert!(backlog.take(second, half) && !backlog.take(third, 1));
-        backlog.give_back(first, half);
-        assert!(backlog.take(third, half) && !backlog.take(first, 1));
+        assert!(backlog.reserve(first, half) && !backlog.reserve(first, 1));
+        assert!(backlog.reserve(second, half) && !backlog.reserve(third, 1));
+        backlog.release(first, half);
+        assert!(backlog.reserve(third, half) && !backlog.reserve(first, 1));
         let shared = Backlog::shared();
-        assert!(shared.take(first, limits::QUEUE_BYTES_MAX) && !shared.take(second, 1));
+        assert!(shared.reserve(first, limits::QUEUE_BYTES_MAX) && !shared.reserve(second, 1));
     }
 
     #[test]
-    fn of_a_peer_without_messages_nothing_is_remembered() {
+    fn removes_peer_without_queued_messages() {
         let (backlog, peer) = (Backlog::shared(), PeerId::random());
-        assert!(backlog.take(peer, 5));
-        backlog.give_back(peer, 5);
-        backlog.give_back(peer, 5);
-        assert!(backlog.waiting.lock().of_peers.is_empty());
-        assert_eq!(backlog.waiting.lock().bytes, 0);
+        assert!(backlog.reserve(peer, 5));
+        backlog.release(peer, 5);
+        backlog.release(peer, 5);
+        assert!(backlog.state.lock().per_peer.is_empty());
+        assert_eq!(backlog.state.lock().bytes, 0);
     }
 }

@@ -1,11 +1,12 @@
-//! Which chain this node is on, and whether a peer is on the same.
-use crate::status::{Head, Status, Welcome};
+//! Identifies this node's chain and checks that peers are on the same one.
+use crate::status::{HandshakeResult, PeerHead, Status};
 use alloy_eips::eip2124::{self, ForkFilter, ForkFilterKey, ForkId};
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::{Activation, ChainSpec, ForkCondition};
 
-/// What a peer must share with this node: chain id, genesis block, and a fork schedule that does not contradict
-/// (EIP-2124, with times by EIP-6122; precompile activations count as forks).
+/// The properties that a peer must share with this node: the chain ID, the genesis hash and a compatible fork schedule.
+///
+/// Fork compatibility follows EIP-2124, with timestamps as in EIP-6122. Precompile activations count as forks.
 #[derive(Debug, Clone)]
 pub struct ChainIdentity {
     chain_id: u64,
@@ -14,7 +15,7 @@ pub struct ChainIdentity {
 }
 
 impl ChainIdentity {
-    /// The identity of the chain that a genesis file describes.
+    /// Creates the identity of the chain that `spec` describes.
     pub fn new(spec: &ChainSpec) -> Self {
         let ethereum = spec.schedule().activations().filter_map(|(_, at)| match at {
             ForkCondition::Block(number) => Some(ForkFilterKey::Block(number)),
@@ -33,7 +34,8 @@ impl ChainIdentity {
         Self::with_forks(spec.chain_id(), spec.genesis_hash(), time, ethereum.chain(pervade))
     }
 
-    /// An identity from its parts: `genesis_timestamp` in Unix seconds; forks in any order, those of the genesis ignored.
+    /// Creates an identity from its parts. `genesis_timestamp` is in Unix seconds. The forks may be in any order, and
+    /// those that are active at genesis are ignored.
     pub fn with_forks(
         chain_id: u64,
         genesis_hash: B256,
@@ -44,23 +46,23 @@ impl ChainIdentity {
         Self { chain_id, genesis_hash, forks: ForkFilter::new(head, genesis_hash, genesis_timestamp, forks) }
     }
 
-    /// Chain id.
+    /// Returns the chain ID.
     pub fn chain_id(&self) -> u64 {
         self.chain_id
     }
 
-    /// Hash of the genesis block.
+    /// Returns the hash of the genesis block.
     pub fn genesis_hash(&self) -> B256 {
         self.genesis_hash
     }
 
-    /// The fork id at the head last told.
+    /// Returns the fork ID at the current head.
     pub fn fork_id(&self) -> ForkId {
         self.forks.current()
     }
 
-    /// The status of a node of this chain with that head.
-    pub(crate) fn status(&mut self, head: Head) -> Status {
+    /// Updates the head and returns this node's status message.
+    pub(crate) fn status(&mut self, head: PeerHead) -> Status {
         self.forks.set_head(eip2124::Head {
             number: head.number,
             hash: head.hash,
@@ -71,17 +73,17 @@ impl ChainIdentity {
         Status { chain_id: self.chain_id, genesis_hash: self.genesis_hash, fork_id: self.fork_id(), head }
     }
 
-    /// Whether a peer with that status may stay.
-    pub(crate) fn judge(&self, status: &Status) -> Welcome {
+    /// Checks whether a peer's status is compatible with this chain.
+    pub(crate) fn check_status(&self, status: &Status) -> HandshakeResult {
         if status.chain_id != self.chain_id {
-            return Welcome::OtherChainId;
+            return HandshakeResult::ChainIdMismatch;
         }
         if status.genesis_hash != self.genesis_hash {
-            return Welcome::OtherGenesis;
+            return HandshakeResult::GenesisMismatch;
         }
         match self.forks.validate(status.fork_id) {
-            Ok(()) => Welcome::Welcome,
-            Err(_) => Welcome::OtherForks,
+            Ok(()) => HandshakeResult::Accepted,
+            Err(_) => HandshakeResult::ForkMismatch,
         }
     }
 }
@@ -95,41 +97,45 @@ mod tests {
         ChainIdentity::with_forks(chain_id, B256::repeat_byte(genesis), 0, forks)
     }
 
-    fn at(number: u64) -> Head {
-        Head { number, timestamp: number, ..Head::default() }
+    fn at(number: u64) -> PeerHead {
+        PeerHead { number, timestamp: number, ..PeerHead::default() }
     }
 
     #[test]
-    fn a_peer_of_the_same_chain_is_welcome_behind_ahead_and_before_a_fork() {
+    fn accepts_same_chain_at_any_height() {
         let (mut own, mut other) = (chain(1, 1, &[10, 20]), chain(1, 1, &[10, 20]));
         for (here, there) in [(0, 0), (15, 5), (5, 15), (25, 0), (0, 25)] {
             own.status(at(here));
-            assert_eq!(own.judge(&other.status(at(there))), Welcome::Welcome, "{here} {there}");
+            assert_eq!(own.check_status(&other.status(at(there))), HandshakeResult::Accepted, "{here} {there}");
         }
     }
 
     #[test]
-    fn another_chain_id_genesis_or_passed_fork_is_not_welcome() {
+    fn rejects_different_chain_id_genesis_or_past_fork() {
         let mut own = chain(1, 1, &[10]);
         own.status(at(15));
-        assert_eq!(own.judge(&chain(2, 1, &[10]).status(at(15))), Welcome::OtherChainId);
-        assert_eq!(own.judge(&chain(1, 2, &[10]).status(at(15))), Welcome::OtherGenesis);
-        assert_eq!(own.judge(&chain(1, 1, &[11]).status(at(15))), Welcome::OtherForks);
-        assert_eq!(own.judge(&chain(1, 1, &[]).status(at(15))), Welcome::OtherForks, "it did not upgrade in time");
+        assert_eq!(own.check_status(&chain(2, 1, &[10]).status(at(15))), HandshakeResult::ChainIdMismatch);
+        assert_eq!(own.check_status(&chain(1, 2, &[10]).status(at(15))), HandshakeResult::GenesisMismatch);
+        assert_eq!(own.check_status(&chain(1, 1, &[11]).status(at(15))), HandshakeResult::ForkMismatch);
+        assert_eq!(
+            own.check_status(&chain(1, 1, &[]).status(at(15))),
+            HandshakeResult::ForkMismatch,
+            "the peer missed an upgrade"
+        );
     }
 
     #[test]
-    fn a_peer_that_does_not_know_a_coming_fork_is_welcome_until_then() {
+    fn accepts_peer_without_upcoming_fork_until_activation() {
         let (mut own, mut old) = (chain(1, 1, &[10, 20]), chain(1, 1, &[10]));
         own.status(at(15));
-        assert_eq!(own.judge(&old.status(at(15))), Welcome::Welcome);
+        assert_eq!(own.check_status(&old.status(at(15))), HandshakeResult::Accepted);
         own.status(at(20));
-        assert_eq!(own.judge(&old.status(at(20))), Welcome::OtherForks);
+        assert_eq!(own.check_status(&old.status(at(20))), HandshakeResult::ForkMismatch);
     }
 
     #[test]
-    fn the_fork_id_is_that_of_eip_2124() {
-        // Mainnet at its genesis: the first vector of the EIP.
+    fn fork_id_matches_eip_2124() {
+        // This is the EIP's first test vector: Ethereum mainnet at genesis.
         let genesis = alloy_primitives::b256!("d4e56740f876aef8c010b86a40d5f56745a118d0906a34e69aec8c0db1cb8fa3");
         let mut mainnet = ChainIdentity::with_forks(1, genesis, 0, [ForkFilterKey::Block(1_150_000)]);
         let status = mainnet.status(at(0));

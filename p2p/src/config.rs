@@ -1,4 +1,4 @@
-//! Settings of the network.
+//! The network configuration.
 use crate::{NetworkError, limits};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use std::{
@@ -7,54 +7,56 @@ use std::{
     time::Duration,
 };
 
-/// Port for TCP and, by QUIC, UDP: that of Ethereum's networks.
+/// The default TCP and UDP (QUIC) port, which is the same as Ethereum's.
 pub const PORT_DEFAULT: u16 = 30_303;
-/// Peers of which none is trusted or a validator.
+/// The default maximum number of untrusted peers.
 pub const PEERS_MAX_DEFAULT: usize = 50;
-/// Connections of strangers from one IPv4 address or IPv6 /64.
+/// The default maximum number of untrusted connections from one IPv4 address or IPv6 /64.
 pub const PEERS_PER_ADDRESS_MAX_DEFAULT: usize = 8;
-/// How long a stranger is banned.
+/// The default ban duration for an untrusted peer.
 pub const BAN_DEFAULT: Duration = Duration::from_secs(3_600);
-/// How long a trusted peer or validator is banned: a cluster must survive the misjudgement of one.
+/// The default ban duration for a trusted peer or validator. It is short, so that a mistaken ban cannot halt the
+/// cluster.
 pub const PROTECTED_BAN_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Settings of the network. Each is named after the flag that geth and reth have for it, where they have one.
+/// The network configuration. Fields are named after the corresponding geth and reth flags, where those exist.
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
-    /// `--addr`: address to listen on.
+    /// The IP address to listen on (`--addr`).
     pub addr: IpAddr,
-    /// `--port`: TCP and UDP port to listen on; 0 for any.
+    /// The TCP and UDP port to listen on, or 0 for any free port (`--port`).
     pub port: u16,
-    /// `--nat extip:ADDR`: address under which others reach this node, told to peers.
+    /// The external IP address to advertise to peers (`--nat extip:ADDR`).
     pub external: Option<IpAddr>,
-    /// `--bootnodes`: peers to begin with, `/ip4/192.0.2.1/tcp/30303/p2p/12D3…`.
+    /// The peers to dial for initial discovery, such as `/ip4/192.0.2.1/tcp/30303/p2p/12D3…` (`--bootnodes`).
     pub bootnodes: Vec<Multiaddr>,
-    /// `--trusted-peers`: peers that are always connected and protected.
+    /// The peers that are always kept connected and are exempt from the peer limit (`--trusted-peers`).
     pub trusted_peers: Vec<Multiaddr>,
-    /// `--max-peers`: connected strangers, in both directions. 0: none but trusted peers and validators.
+    /// The maximum number of untrusted peers, inbound and outbound (`--max-peers`). With 0, only trusted peers and
+    /// validators can connect.
     pub max_peers: usize,
-    /// Connections of strangers from one IPv4 address or IPv6 /64.
+    /// The maximum number of untrusted connections from one IPv4 address or IPv6 /64.
     pub max_peers_per_address: usize,
-    /// `--nodekey`: file of the node key; made if missing.
+    /// The node key file, which is created if it is missing (`--nodekey`).
     pub nodekey: PathBuf,
-    /// File of the address book; `None`: it is not kept.
+    /// The address book file, or `None` to keep the address book only in memory.
     pub address_book: Option<PathBuf>,
-    /// `--discovery`: whether peers are asked for other peers, and told of them.
+    /// Whether to exchange peer addresses with other nodes (`--discovery`).
     pub discovery: bool,
-    /// Whether to listen and dial over QUIC besides TCP.
+    /// Whether to listen and dial over QUIC in addition to TCP.
     pub quic: bool,
-    /// Program and version, told to peers.
+    /// The client name and version that are advertised to peers.
     pub agent: String,
-    /// Time for a request, its answer included.
+    /// The timeout for a request and its response.
     pub request_timeout: Duration,
-    /// How long a stranger is banned.
+    /// The ban duration for an untrusted peer.
     pub ban: Duration,
-    /// How long a trusted peer or validator is banned.
+    /// The ban duration for a trusted peer or validator.
     pub protected_ban: Duration,
 }
 
 impl NetworkConfig {
-    /// The defaults, with the node key in that file.
+    /// Creates the default configuration with the given node key file.
     pub fn new(nodekey: PathBuf) -> Self {
         Self {
             addr: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -75,12 +77,13 @@ impl NetworkConfig {
         }
     }
 
-    /// Strangers that this node itself connects to: a third, so that nobody can surround it from outside.
+    /// Returns the number of untrusted peer slots that are reserved for outbound connections. Reserving a third
+    /// protects against eclipse attacks through inbound connections.
     pub(crate) fn outbound_target(&self) -> usize {
         self.max_peers.div_ceil(3)
     }
 
-    /// Strangers that may connect to this node.
+    /// Returns the number of untrusted peer slots for inbound connections.
     pub(crate) fn inbound_max(&self) -> usize {
         self.max_peers.saturating_sub(self.outbound_target())
     }
@@ -99,8 +102,10 @@ impl NetworkConfig {
         Self { addr: external, ..self.clone() }.listen_addresses()
     }
 
+    /// Validates the configuration.
+    ///
     /// # Errors
-    /// [`NetworkError::Address`] or [`NetworkError::Setting`], naming the setting.
+    /// Returns [`NetworkError::Address`] or [`NetworkError::Setting`] with the name of the invalid setting.
     pub(crate) fn check(&self) -> Result<(), NetworkError> {
         for (setting, addresses) in [("bootnodes", &self.bootnodes), ("trusted-peers", &self.trusted_peers)] {
             for address in addresses {
@@ -119,22 +124,23 @@ impl NetworkConfig {
     }
 }
 
-/// The peer that an address names at its end, if it is one that this node can dial.
+/// Returns the peer ID at the end of a dialable address.
 ///
 /// # Errors
-/// [`NetworkError::Address`], naming the setting.
+/// Returns [`NetworkError::Address`] if the address has no peer ID or is not dialable.
 pub(crate) fn peer_of(setting: &'static str, address: &Multiaddr) -> Result<PeerId, NetworkError> {
-    let wrong = |problem| NetworkError::Address { setting, address: address.to_string(), problem };
+    let invalid = |problem| NetworkError::Address { setting, address: address.to_string(), problem };
     let Some(Protocol::P2p(peer)) = address.iter().last() else {
-        return Err(wrong("it must end in /p2p/<peer id>"));
+        return Err(invalid("the address must end in /p2p/<peer id>"));
     };
     if !is_dialable(address) {
-        return Err(wrong("it must be /ip4, /ip6 or /dns with /tcp/<port>, or /udp/<port>/quic-v1"));
+        return Err(invalid("the address must be /ip4, /ip6 or /dns, followed by /tcp/<port> or /udp/<port>/quic-v1"));
     }
     Ok(peer)
 }
 
-/// Whether an address is host, TCP or QUIC, and perhaps a peer: nothing else is dialled, relays least of all.
+/// Returns whether an address consists of a host, a TCP or QUIC port and an optional peer ID. Other addresses, such as
+/// relays, are never dialed.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     if address.len() > limits::ADDRESS_BYTES_MAX {
         return false;
@@ -154,12 +160,12 @@ pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     host && transport && matches!(parts.next(), None | Some(Protocol::P2p(_))) && parts.next().is_none()
 }
 
-/// The address without the peer at its end.
+/// Returns the address without its peer ID.
 pub(crate) fn without_peer(address: &Multiaddr) -> Multiaddr {
     address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()
 }
 
-/// The IP address that a connection comes from or goes to.
+/// Returns the IP address in a multiaddr, if there is one.
 pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(IpAddr::V4(ip)),
@@ -175,7 +181,7 @@ mod tests {
     const PEER: &str = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
 
     #[test]
-    fn addresses_of_tcp_and_quic_with_a_peer_are_taken() {
+    fn accepts_tcp_and_quic_addresses_with_peer_id() {
         for host in ["ip4/192.0.2.1", "ip6/2001:db8::1", "dns/node.example", "dns4/node.example", "dns6/node.example"] {
             for transport in ["tcp/30303", "udp/30303/quic-v1"] {
                 let address = format!("/{host}/{transport}/p2p/{PEER}").parse().unwrap();
@@ -185,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn other_addresses_are_refused_with_the_setting_that_names_them() {
-        let wrong = [
+    fn rejects_other_addresses_and_names_setting() {
+        let invalid = [
             "/ip4/192.0.2.1/tcp/30303".to_owned(),
             format!("/p2p/{PEER}"),
             format!("/ip4/192.0.2.1/p2p/{PEER}"),
@@ -197,14 +203,14 @@ mod tests {
             format!("/ip4/192.0.2.1/tcp/1/p2p/{PEER}/p2p-circuit/p2p/{PEER}"),
             format!("/dnsaddr/node.example/p2p/{PEER}"),
         ];
-        for address in wrong {
+        for address in invalid {
             let error = peer_of("bootnodes", &address.parse().unwrap()).unwrap_err().to_string();
             assert!(error.starts_with("bootnodes: /"), "{error}");
         }
     }
 
     #[test]
-    fn strangers_in_and_out_add_up_to_the_peers_allowed() {
+    fn inbound_and_outbound_slots_sum_to_max_peers() {
         for max_peers in [0, 1, 2, 3, 50, 1_024] {
             let config = NetworkConfig { max_peers, ..NetworkConfig::new(PathBuf::new()) };
             assert_eq!(config.inbound_max() + config.outbound_target(), max_peers);

@@ -1,69 +1,69 @@
-//! What can go wrong in this crate.
+//! The error types of this crate.
 use libp2p::PeerId;
 use std::path::PathBuf;
 
-/// The network cannot start, or does not take a command.
+/// An error from starting the network or sending it a command.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NetworkError {
     /// A file cannot be read or written.
     #[error("{}: {error}", file.display())]
     File {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// What the operating system says.
+        /// The underlying I/O error.
         error: std::io::Error,
     },
-    /// The node key is not one.
+    /// The node key file is invalid.
     #[error("node key {}: {problem}; restore it from a backup, or remove it to get a new identity", file.display())]
     NodeKey {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// The check that failed.
         problem: &'static str,
     },
-    /// An address cannot be used.
+    /// A peer address is invalid.
     #[error("{setting}: {address}: {problem}")]
     Address {
-        /// The setting or command that named it.
+        /// The setting or command that supplied the address.
         setting: &'static str,
         /// The address as given.
         address: String,
-        /// What is wrong with it.
+        /// The check that failed.
         problem: &'static str,
     },
     /// A setting is out of range.
     #[error("{setting} is {value}; it must be {rule}")]
     Setting {
-        /// Name of the setting.
+        /// The name of the setting.
         setting: &'static str,
-        /// Its value.
+        /// The configured value.
         value: usize,
-        /// What it must be.
+        /// The allowed range.
         rule: &'static str,
     },
-    /// The node cannot listen, or a part of libp2p refuses its settings.
+    /// The node cannot listen, or a libp2p component rejected its configuration.
     #[error("{what}: {problem}")]
     Transport {
-        /// What was tried.
+        /// The operation or component that failed.
         what: &'static str,
-        /// Why it failed.
+        /// The cause of the failure.
         problem: String,
     },
-    /// A message or answer is larger than its protocol allows.
-    #[error("{bytes} bytes; a message of {kind} has at most {bytes_max}")]
+    /// A message or response exceeds the size limit of its topic or protocol.
+    #[error("{kind} message of {bytes} bytes exceeds the limit of {bytes_max}")]
     TooLarge {
-        /// Topic or protocol.
+        /// The name of the topic or protocol.
         kind: &'static str,
-        /// Size of the message.
+        /// The size of the message, in bytes.
         bytes: usize,
-        /// Largest size.
+        /// The size limit, in bytes.
         bytes_max: usize,
     },
-    /// The queue to the network is full.
-    #[error("the network is busy: {queue} commands wait")]
+    /// The command queue is full.
+    #[error("the network is busy: its queue of {queue} commands is full")]
     Busy {
-        /// Length of the queue.
+        /// The capacity of the queue.
         queue: usize,
     },
     /// The network has stopped.
@@ -71,42 +71,42 @@ pub enum NetworkError {
     Stopped,
 }
 
-/// A request to a peer has no answer.
+/// The reason why a request to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The peer is not connected, or its handshake is not done.
+    /// The peer is not connected or has not completed the handshake.
     #[error("{peer} is not connected")]
     NotConnected {
         /// The peer.
         peer: PeerId,
     },
-    /// Too many requests are in progress; try later or ask another peer.
-    #[error("{in_progress} requests are in progress")]
+    /// Too many requests are in flight. The caller can retry later or use another peer.
+    #[error("too many requests in flight ({in_progress}); retry later")]
     Busy {
-        /// How many.
+        /// The number of requests in flight.
         in_progress: usize,
     },
-    /// No answer in time.
-    #[error("{peer} did not answer in time")]
+    /// The request timed out.
+    #[error("request to {peer} timed out")]
     Timeout {
         /// The peer.
         peer: PeerId,
     },
-    /// The peer has nothing to say, does not speak the protocol, or closed the connection.
-    #[error("{peer} failed to answer: {reason}")]
+    /// The peer declined the request, does not support the protocol, or closed the connection.
+    #[error("request to {peer} failed: {reason}")]
     Failed {
         /// The peer.
         peer: PeerId,
-        /// Why.
+        /// The cause of the failure.
         reason: String,
     },
-    /// The request is larger than the protocol allows.
-    #[error("a request of {bytes} bytes; at most {bytes_max}")]
+    /// The request exceeds the protocol's size limit.
+    #[error("request of {bytes} bytes exceeds the limit of {bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the request, in bytes.
         bytes: usize,
-        /// Largest size.
+        /// The size limit, in bytes.
         bytes_max: usize,
     },
     /// The network has stopped.

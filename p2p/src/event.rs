@@ -1,16 +1,17 @@
-//! What the network tells its consumer, in queues by urgency.
+//! The events that the network delivers to its consumer, in prioritized queues.
 //!
 //! ```text
-//!                 ┌─ peers ─────────── connected, status, disconnected: never lost, one pending a peer
-//!  swarm task ────┼─ consensus ─────── votes, proposals, block parts: no peer has more than a quarter
-//!                 ├─ requests ──────── of peers, each with its responder
+//!                 ┌─ peers ─────────── connected, status, disconnected: never dropped, coalesced per peer
+//!  swarm task ────┼─ consensus ─────── votes, proposals, block parts: at most a quarter per peer
+//!                 ├─ requests ──────── inbound requests, each with its responder
 //!                 ├─ gateway
-//!                 └─ transactions ──── may fill without any effect on the others
+//!                 └─ transactions ──── can fill up without affecting the other queues
 //! ```
 //!
-//! A full queue never holds the swarm up: what does not fit is dropped, counted, and ignored as a gossiped message.
+//! A full queue never blocks the swarm. Events that do not fit are dropped and counted, and dropped gossip messages get
+//! the verdict `Ignore`.
 use crate::{
-    Head, Status,
+    PeerHead, Status,
     backlog::Backlog,
     handle::Responder,
     limits,
@@ -22,61 +23,62 @@ use libp2p::{Multiaddr, PeerId, gossipsub::MessageId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use tokio::sync::mpsc;
 
-/// Who opened a connection.
+/// The direction of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// The peer.
+    /// The peer dialed this node.
     Inbound,
-    /// This node.
+    /// This node dialed the peer.
     Outbound,
 }
 
-/// Something that the consumer must know or answer.
+/// An event for the consumer of the network.
 #[derive(Debug)]
 pub enum NetworkEvent {
-    /// A peer of this chain is connected: it may be asked, and its messages come.
+    /// A peer completed the handshake and can now be sent requests.
     PeerConnected {
         /// The peer.
         peer: PeerId,
-        /// Who opened the connection.
+        /// The direction of the connection.
         direction: Direction,
-        /// Its address.
+        /// The peer's address.
         address: Multiaddr,
-        /// What it said at the handshake.
+        /// The status from the peer's handshake.
         status: Status,
     },
-    /// A connected peer's head moved.
+    /// A connected peer announced a new head.
     PeerStatus {
         /// The peer.
         peer: PeerId,
-        /// Its head.
-        head: Head,
+        /// The peer's new head.
+        head: PeerHead,
     },
-    /// A peer is gone. Its requests fail.
+    /// A peer disconnected. Pending requests to it fail.
     PeerDisconnected {
         /// The peer.
         peer: PeerId,
     },
-    /// A gossiped message. It goes no further until [`NetworkHandle::validate`](crate::NetworkHandle::validate).
+    /// A gossip message arrived. It is not forwarded until the consumer accepts it with
+    /// [`NetworkHandle::validate`](crate::NetworkHandle::validate).
     Message(GossipMessage),
-    /// A peer asks for something.
+    /// A peer sent a request.
     Request(InboundRequest),
 }
 
-/// A gossiped message, not yet judged.
+/// A gossip message that awaits validation.
 #[derive(Debug, Clone)]
 pub struct GossipMessage {
-    /// What it is about.
+    /// The topic of the message.
     pub topic: Topic,
-    /// Who sent it to this node, which need not be who made it.
+    /// The peer that forwarded the message, which is not necessarily its author.
     pub peer: PeerId,
-    /// Its content, at most [`Topic::bytes_max`].
+    /// The content, which is at most [`Topic::bytes_max`] bytes long.
     pub data: Bytes,
-    /// To be given back with the verdict.
+    /// The token to return with the verdict.
     pub token: MessageToken,
 }
 
-/// Names a gossiped message in its verdict. Dropping it is a verdict of [`Verdict::Ignore`].
+/// A token that identifies a gossip message in its verdict. Dropping it is equivalent to [`Verdict::Ignore`].
 #[derive(Debug, Clone)]
 pub struct MessageToken {
     pub(crate) id: MessageId,
@@ -84,32 +86,33 @@ pub struct MessageToken {
     pub(crate) topic: Topic,
 }
 
-/// A request of a peer.
+/// A request from a peer.
 #[derive(Debug)]
 pub struct InboundRequest {
-    /// Who asks.
+    /// The requesting peer.
     pub peer: PeerId,
-    /// What for.
+    /// The protocol of the request.
     pub protocol: crate::Protocol,
-    /// The question.
+    /// The content of the request.
     pub data: Bytes,
-    /// Takes the answer. Dropping it tells the peer that there is none.
+    /// The handle for sending the response. Dropping it makes the request fail for the peer.
     pub responder: Responder,
 }
 
-/// Events, the most urgent first. Held by one consumer.
+/// The receiving end of the event queues, for a single consumer.
 #[derive(Debug)]
 pub struct NetworkEvents {
     peers: mpsc::Receiver<NetworkEvent>,
-    consensus: Lane,
-    requests: Lane,
-    gateway: Lane,
-    transactions: Lane,
+    consensus: EventQueue,
+    requests: EventQueue,
+    gateway: EventQueue,
+    transactions: EventQueue,
 }
 
 impl NetworkEvents {
-    /// The next event, in the order of urgency that the module's drawing shows; `None` when the network has stopped.
-    /// May be dropped while it waits without losing anything.
+    /// Returns the next event, or `None` once the network has stopped. This method is cancel safe.
+    ///
+    /// The order of priority is peer events, consensus messages, requests, gateway messages and transactions.
     pub async fn recv(&mut self) -> Option<NetworkEvent> {
         tokio::select! {
             biased;
@@ -122,18 +125,20 @@ impl NetworkEvents {
         }
     }
 
-    /// Hands the messages of a topic to a task of their own: [`Self::recv`] gives them no more. [`Topic::Consensus`] and
-    /// [`Topic::BlockParts`] are one queue. A second call for the same queue gives an ended one.
-    pub fn take_topic(&mut self, topic: Topic) -> Lane {
-        std::mem::replace(self.lane(topic), Lane::ended())
+    /// Detaches a topic's queue so that another task can consume it. [`Self::recv`] no longer returns its messages.
+    ///
+    /// [`Topic::Consensus`] and [`Topic::BlockParts`] share one queue. Taking a queue a second time returns a closed
+    /// one.
+    pub fn take_topic(&mut self, topic: Topic) -> EventQueue {
+        std::mem::replace(self.queue_for(topic), EventQueue::closed())
     }
 
-    /// Hands the requests of peers to a task of their own: [`Self::recv`] gives them no more.
-    pub fn take_requests(&mut self) -> Lane {
-        std::mem::replace(&mut self.requests, Lane::ended())
+    /// Detaches the request queue so that another task can consume it. [`Self::recv`] no longer returns requests.
+    pub fn take_requests(&mut self) -> EventQueue {
+        std::mem::replace(&mut self.requests, EventQueue::closed())
     }
 
-    fn lane(&mut self, topic: Topic) -> &mut Lane {
+    fn queue_for(&mut self, topic: Topic) -> &mut EventQueue {
         match topic {
             Topic::Consensus | Topic::BlockParts => &mut self.consensus,
             Topic::Gateway => &mut self.gateway,
@@ -142,30 +147,30 @@ impl NetworkEvents {
     }
 }
 
-/// One queue of events: [`NetworkEvent::Message`] or [`NetworkEvent::Request`].
+/// A single queue of [`NetworkEvent::Message`] or [`NetworkEvent::Request`] events.
 #[derive(Debug)]
-pub struct Lane {
+pub struct EventQueue {
     queue: mpsc::Receiver<NetworkEvent>,
     backlog: Backlog,
 }
 
-impl Lane {
-    /// The next event; `None` when the network has stopped.
+impl EventQueue {
+    /// Returns the next event, or `None` once the network has stopped.
     pub async fn recv(&mut self) -> Option<NetworkEvent> {
         let event = self.queue.recv().await?;
-        if let Some((peer, bytes)) = load(&event) {
-            self.backlog.give_back(peer, bytes);
+        if let Some((peer, bytes)) = sender_and_size(&event) {
+            self.backlog.release(peer, bytes);
         }
         Some(event)
     }
 
-    fn ended() -> Self {
+    fn closed() -> Self {
         Self { queue: mpsc::channel(1).1, backlog: Backlog::shared() }
     }
 }
 
-/// Who sent what waits in a queue, and its bytes.
-fn load(event: &NetworkEvent) -> Option<(PeerId, usize)> {
+/// Returns the sender and the size of a queued event.
+fn sender_and_size(event: &NetworkEvent) -> Option<(PeerId, usize)> {
     match event {
         NetworkEvent::Message(message) => Some((message.peer, message.data.len())),
         NetworkEvent::Request(request) => Some((request.peer, request.data.len())),
@@ -173,54 +178,54 @@ fn load(event: &NetworkEvent) -> Option<(PeerId, usize)> {
     }
 }
 
-/// The swarm task's end of the queues.
+/// The sending end of the event queues, owned by the swarm task.
 #[derive(Debug)]
 pub(crate) struct EventSink {
     peers: mpsc::Sender<NetworkEvent>,
-    consensus: LaneSink,
-    requests: LaneSink,
-    gateway: LaneSink,
-    transactions: LaneSink,
+    consensus: EventQueueSink,
+    requests: EventQueueSink,
+    gateway: EventQueueSink,
+    transactions: EventQueueSink,
     notices: PeerNotices,
 }
 
 #[derive(Debug)]
-struct LaneSink {
+struct EventQueueSink {
     name: &'static str,
     queue: mpsc::Sender<NetworkEvent>,
     backlog: Backlog,
 }
 
-impl LaneSink {
-    fn new(name: &'static str, capacity: usize, backlog: Backlog) -> (Self, Lane) {
+impl EventQueueSink {
+    fn new(name: &'static str, capacity: usize, backlog: Backlog) -> (Self, EventQueue) {
         let (queue, receiver) = mpsc::channel(capacity);
-        (Self { name, queue, backlog: backlog.clone() }, Lane { queue: receiver, backlog })
+        (Self { name, queue, backlog: backlog.clone() }, EventQueue { queue: receiver, backlog })
     }
 
-    /// Whether the event had room.
+    /// Enqueues an event. Returns `false` if it was dropped.
     fn push(&self, event: NetworkEvent) -> bool {
-        let Some((peer, bytes)) = load(&event) else { return false };
-        let mut taken = self.backlog.take(peer, bytes);
-        if taken && self.queue.try_send(event).is_err() {
-            self.backlog.give_back(peer, bytes);
-            taken = false;
+        let Some((peer, bytes)) = sender_and_size(&event) else { return false };
+        let mut is_queued = self.backlog.reserve(peer, bytes);
+        if is_queued && self.queue.try_send(event).is_err() {
+            self.backlog.release(peer, bytes);
+            is_queued = false;
         }
-        if !taken {
+        if !is_queued {
             count_dropped(self.name);
         }
-        taken
+        is_queued
     }
 }
 
-/// Both ends of the queues.
+/// Creates both ends of the event queues.
 pub(crate) fn queues() -> (EventSink, NetworkEvents) {
     let (peers, peers_out) = mpsc::channel(limits::PEER_QUEUE_MAX);
-    let fair = Backlog::fair(limits::CONSENSUS_QUEUE_OF_PEER_MAX);
-    let (consensus, consensus_out) = LaneSink::new("consensus", limits::CONSENSUS_QUEUE_MAX, fair);
-    let lane = |name, capacity| LaneSink::new(name, capacity, Backlog::shared());
-    let (requests, requests_out) = lane("requests", limits::REQUEST_QUEUE_MAX);
-    let (gateway, gateway_out) = lane("gateway", limits::GATEWAY_QUEUE_MAX);
-    let (transactions, transactions_out) = lane("transactions", limits::TRANSACTION_QUEUE_MAX);
+    let fair = Backlog::fair(limits::CONSENSUS_QUEUE_PER_PEER_MAX);
+    let (consensus, consensus_out) = EventQueueSink::new("consensus", limits::CONSENSUS_QUEUE_MAX, fair);
+    let queue_for = |name, capacity| EventQueueSink::new(name, capacity, Backlog::shared());
+    let (requests, requests_out) = queue_for("requests", limits::REQUEST_QUEUE_MAX);
+    let (gateway, gateway_out) = queue_for("gateway", limits::GATEWAY_QUEUE_MAX);
+    let (transactions, transactions_out) = queue_for("transactions", limits::TRANSACTION_QUEUE_MAX);
     (
         EventSink { peers, consensus, requests, gateway, transactions, notices: PeerNotices::default() },
         NetworkEvents {
@@ -234,23 +239,23 @@ pub(crate) fn queues() -> (EventSink, NetworkEvents) {
 }
 
 impl EventSink {
-    /// A message for the consumer. If its queue is full, the verdict is [`Verdict::Ignore`].
+    /// Enqueues a gossip message. Returns [`Verdict::Ignore`] if its queue is full.
     pub(crate) fn message(&self, message: GossipMessage) -> Option<Verdict> {
-        let lane = match message.topic {
+        let queue_for = match message.topic {
             Topic::Consensus | Topic::BlockParts => &self.consensus,
             Topic::Gateway => &self.gateway,
             Topic::Transactions => &self.transactions,
         };
-        (!lane.push(NetworkEvent::Message(message))).then_some(Verdict::Ignore)
+        (!queue_for.push(NetworkEvent::Message(message))).then_some(Verdict::Ignore)
     }
 
-    /// A request for the consumer. If the queue is full it is dropped, and with it its responder.
+    /// Enqueues a request. If the queue is full, the request and its responder are dropped.
     pub(crate) fn request(&self, request: InboundRequest) {
         self.requests.push(NetworkEvent::Request(request));
     }
 
     pub(crate) fn connected(&mut self, peer: PeerId, direction: Direction, address: Multiaddr, status: Status) {
-        self.notices.connected(peer, Connected { direction, address, status });
+        self.notices.connected(peer, PeerSnapshot { direction, address, status });
         self.flush();
     }
 
@@ -264,31 +269,33 @@ impl EventSink {
         self.flush();
     }
 
-    /// Hands over what had no room before.
+    /// Delivers pending peer events while their queue has capacity.
     pub(crate) fn flush(&mut self) {
         while !self.notices.is_empty() {
-            let Ok(place) = self.peers.try_reserve() else { return };
+            let Ok(permit) = self.peers.try_reserve() else { return };
             let Some(event) = self.notices.pop() else { return };
-            place.send(event);
+            permit.send(event);
         }
     }
 }
 
 #[derive(Debug, Clone)]
-struct Connected {
+struct PeerSnapshot {
     direction: Direction,
     address: Multiaddr,
     status: Status,
 }
 
-/// Changes that the consumer does not know yet. A peer that came and went in between is not told of at all, so they
-/// are never more than the peers that the consumer thinks connected and those that are.
+/// The peer events that have not been delivered yet.
+///
+/// Events are coalesced per peer, and a peer that connects and disconnects before delivery is never reported. The size
+/// is therefore bounded by the peers that are connected plus those that the consumer considers connected.
 #[derive(Debug, Default)]
 struct PeerNotices {
     order: VecDeque<PeerId>,
-    pending: BTreeMap<PeerId, Option<Connected>>,
-    told: BTreeSet<PeerId>,
-    gone: BTreeSet<PeerId>,
+    pending: BTreeMap<PeerId, Option<PeerSnapshot>>,
+    reported: BTreeSet<PeerId>,
+    disconnected: BTreeSet<PeerId>,
 }
 
 impl PeerNotices {
@@ -296,7 +303,7 @@ impl PeerNotices {
         self.order.is_empty()
     }
 
-    fn connected(&mut self, peer: PeerId, connected: Connected) {
+    fn connected(&mut self, peer: PeerId, connected: PeerSnapshot) {
         self.enqueue(peer, Some(connected));
     }
 
@@ -305,16 +312,16 @@ impl PeerNotices {
             Some(Some(connected)) => connected.status = status,
             Some(None) => {}
             None => {
-                // Told before: only the head is news, and the newest is enough.
+                // The consumer already knows this peer, so only the latest head will be delivered.
                 let address = Multiaddr::empty();
-                self.enqueue(peer, Some(Connected { direction: Direction::Inbound, address, status }));
+                self.enqueue(peer, Some(PeerSnapshot { direction: Direction::Inbound, address, status }));
             }
         }
     }
 
     fn disconnected(&mut self, peer: PeerId) {
-        if self.told.contains(&peer) {
-            self.gone.insert(peer);
+        if self.reported.contains(&peer) {
+            self.disconnected.insert(peer);
             self.enqueue(peer, None);
         } else {
             self.pending.remove(&peer);
@@ -322,7 +329,7 @@ impl PeerNotices {
         }
     }
 
-    fn enqueue(&mut self, peer: PeerId, change: Option<Connected>) {
+    fn enqueue(&mut self, peer: PeerId, change: Option<PeerSnapshot>) {
         if self.pending.insert(peer, change).is_none() {
             self.order.push_back(peer);
         }
@@ -330,9 +337,9 @@ impl PeerNotices {
 
     fn pop(&mut self) -> Option<NetworkEvent> {
         let peer = *self.order.front()?;
-        if self.gone.remove(&peer) {
-            // A peer that is back already stays in the queue for its second event.
-            self.told.remove(&peer);
+        if self.disconnected.remove(&peer) {
+            // A peer that has already reconnected stays in the queue for its `PeerConnected` event.
+            self.reported.remove(&peer);
             if matches!(self.pending.get(&peer), Some(None)) {
                 self.pending.remove(&peer);
                 self.order.pop_front();
@@ -340,8 +347,8 @@ impl PeerNotices {
             return Some(NetworkEvent::PeerDisconnected { peer });
         }
         self.order.pop_front();
-        let Connected { direction, address, status } = self.pending.remove(&peer)??;
-        Some(if self.told.insert(peer) {
+        let PeerSnapshot { direction, address, status } = self.pending.remove(&peer)??;
+        Some(if self.reported.insert(peer) {
             NetworkEvent::PeerConnected { peer, direction, address, status }
         } else {
             NetworkEvent::PeerStatus { peer, head: status.head }

@@ -1,7 +1,7 @@
-//! Gossipsub, set up for a consortium: few peers, small delays, messages judged by their consumer.
+//! The gossipsub configuration, tuned for a consortium with few peers and low latency.
 //!
-//! Messages are anonymous: what matters is signed inside by validators, senders or gateways. A message is forwarded only
-//! after its verdict, so an honest node never forwards what it rejects, and whoever sends such a message made it.
+//! Messages are anonymous, because their contents are signed by validators, transaction senders or gateways. A message
+//! is forwarded only after the consumer accepts it, so any peer that sends an invalid message is at fault.
 use crate::{
     NetworkError, limits,
     topic::{Topics, message_id},
@@ -12,45 +12,47 @@ use libp2p::gossipsub::{
 };
 use std::time::Duration;
 
-/// Peers of a topic that messages are forwarded to; publishers send to all.
+/// The target, minimum and maximum mesh size per topic. Messages from this node are sent to all peers regardless.
 const MESH_PEERS: usize = 8;
 const MESH_PEERS_MIN: usize = 6;
 const MESH_PEERS_MAX: usize = 16;
 const MESH_OUTBOUND_MIN: usize = 3;
-/// Rhythm of mesh maintenance.
+/// The interval of mesh maintenance.
 const HEARTBEAT: Duration = Duration::from_millis(500);
-/// Heartbeats for which messages are kept to be served again, or wait for their verdict: 5 s.
+/// The number of heartbeats (5 s in total) for which messages are cached for retransmission or await their verdict.
 const HISTORY_HEARTBEATS: usize = 10;
 const GOSSIPED_HEARTBEATS: usize = 4;
-/// How long a message is recognised as a duplicate.
+/// The time for which a message ID is remembered for deduplication.
 const DUPLICATES_TIME: Duration = Duration::from_secs(60);
-/// How long a message may wait in the queue of a slow peer: a later vote is worth more.
+/// The maximum time that a message waits in a slow peer's queue. After that, newer votes are more useful.
 const PUBLISH_WAIT: Duration = Duration::from_secs(3);
 const FORWARD_WAIT: Duration = Duration::from_secs(1);
-/// How long a peer that was taken out of a mesh must not ask to join it again. A peer that was killed and started again does
-/// not know that it was taken out, and asks at once: it must not be punished for that, least of all a validator whose votes
-/// the others wait for.
+/// The time that a pruned peer must wait before grafting again. It is short because a restarted peer does not know that
+/// it was pruned and grafts immediately, and a restarted validator must not be penalized for that.
 const PRUNE_BACKOFF: Duration = Duration::from_secs(1);
-/// Breaches of gossip's rules that are forgiven: a peer that comes back asks to join every topic.
-const BREACHES_FORGIVEN: f64 = 40.0;
-/// How long scores of peers that left are kept.
+/// The number of protocol violations tolerated before penalties apply. A reconnecting peer grafts every topic.
+const VIOLATIONS_TOLERATED: f64 = 40.0;
+/// The time for which the scores of disconnected peers are retained.
 const SCORES_TIME: Duration = Duration::from_secs(600);
-/// Announcements of one peer between two heartbeats, and ids in each.
+/// The maximum number of IHAVE messages per peer and heartbeat, and of message IDs in each.
 const IHAVE_MESSAGES_MAX: usize = 10;
 const IHAVE_IDS_MAX: usize = 2_000;
-/// Control messages of one frame, bytes: as many ids of 20 bytes, with their lengths.
+/// The maximum size of the control messages in one frame, in bytes. It fits that many 20-byte IDs with their length
+/// prefixes.
 const CONTROL_BYTES_MAX: usize = 64 * 1024;
 
-/// Below this score a peer's gossip is not listened to at all.
+/// The score below which all gossip from a peer is ignored.
 pub(crate) const GRAYLIST_SCORE: f64 = -100.0;
 
-/// Gossipsub for the topics of one chain only.
+/// A gossipsub behavior that is restricted to the topics of one chain.
 pub(crate) type Gossip = Behaviour<IdentityTransform, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
+/// Creates the gossipsub behavior and subscribes to all topics.
+///
 /// # Errors
-/// [`NetworkError::Transport`] if gossipsub refuses its settings.
-pub(crate) fn behaviour(topics: &Topics) -> Result<Gossip, NetworkError> {
-    let refused = |problem: String| NetworkError::Transport { what: "gossipsub", problem };
+/// Returns [`NetworkError::Transport`] if gossipsub rejects its configuration.
+pub(crate) fn new_behavior(topics: &Topics) -> Result<Gossip, NetworkError> {
+    let config_error = |problem: String| NetworkError::Transport { what: "gossipsub", problem };
     let mut builder = ConfigBuilder::default();
     builder
         .validate_messages()
@@ -81,25 +83,27 @@ pub(crate) fn behaviour(topics: &Topics) -> Result<Gossip, NetworkError> {
         builder
             .max_transmit_size_for_topic(topic.bytes_max().saturating_add(limits::GOSSIP_OVERHEAD_BYTES), hash.clone());
     }
-    let config = builder.build().map_err(|error| refused(error.to_string()))?;
+    let config = builder.build().map_err(|error| config_error(error.to_string()))?;
     let filter = MaxCountSubscriptionFilter {
         filter: WhitelistSubscriptionFilter(topics.iter().map(|(_, _, hash)| hash.clone()).collect()),
         max_subscribed_topics: limits::SUBSCRIPTIONS_PER_FRAME_MAX,
         max_subscriptions_per_request: limits::SUBSCRIPTIONS_PER_FRAME_MAX,
     };
     let mut gossip = Behaviour::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
-        .map_err(|problem| refused(problem.to_owned()))?;
-    gossip.with_peer_score(scores(topics), thresholds()).map_err(refused)?;
+        .map_err(|problem| config_error(problem.to_owned()))?;
+    gossip.with_peer_score(scores(topics), thresholds()).map_err(config_error)?;
     for (_, ident, _) in topics.iter() {
-        gossip.subscribe(ident).map_err(|error| refused(error.to_string()))?;
+        gossip.subscribe(ident).map_err(|error| config_error(error.to_string()))?;
     }
     Ok(gossip)
 }
 
-/// Scores: invalid messages and broken promises cost, our own reputation counts one to one, and leads: it bans before the
-/// two together make a peer unheard. Nobody is punished for
-/// silence: a chain without transactions is quiet. Nor for a slow way: queues are bounded, and a validator that was cut off
-/// must be heard as soon as the way is whole. Addresses are counted elsewhere.
+/// Returns the peer scoring parameters.
+///
+/// Invalid messages and broken promises are penalized. The application score has weight 1 and dominates, so a peer is
+/// banned before it is graylisted. Low delivery rates are not penalized, because an idle chain sends few messages. Slow
+/// peers are not penalized either, because queues are bounded and a validator must be able to vote as soon as a
+/// partition heals. The gate handles IP colocation.
 fn scores(topics: &Topics) -> PeerScoreParams {
     let topic = TopicScoreParams {
         topic_weight: 1.0,
@@ -121,7 +125,7 @@ fn scores(topics: &Topics) -> PeerScoreParams {
         app_specific_weight: 1.0,
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -5.0,
-        behaviour_penalty_threshold: BREACHES_FORGIVEN,
+        behaviour_penalty_threshold: VIOLATIONS_TOLERATED,
         behaviour_penalty_decay: 0.9,
         slow_peer_weight: 0.0,
         retain_score: SCORES_TIME,
@@ -145,9 +149,9 @@ mod tests {
     use alloy_primitives::B256;
 
     #[test]
-    fn gossipsub_takes_the_settings() {
+    fn gossipsub_accepts_configuration() {
         let topics = Topics::new(B256::ZERO);
-        let gossip = behaviour(&topics).unwrap();
+        let gossip = new_behavior(&topics).unwrap();
         assert_eq!(gossip.topics().count(), 4);
         scores(&topics).validate().unwrap();
         thresholds().validate().unwrap();

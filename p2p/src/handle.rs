@@ -1,10 +1,10 @@
-//! What a consumer may ask of the network.
+//! The handle through which consumers control the network.
 use crate::{
-    Head, NetworkError, RequestError,
+    NetworkError, PeerHead, RequestError,
     event::{Direction, MessageToken},
     limits,
     metrics::count_dropped,
-    reputation::Offence,
+    reputation::Offense,
     request::Protocol,
     topic::{Topic, Verdict},
 };
@@ -19,137 +19,140 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// The network, seen by its users. Cheap to clone; the network stops when [`Self::shutdown`] is called or all are gone.
+/// A handle to the network task that is cheap to clone. The task stops when [`Self::shutdown`] is called or all handles
+/// are dropped.
 #[derive(Debug, Clone)]
 pub struct NetworkHandle {
     pub(crate) peer_id: PeerId,
     pub(crate) urgent: mpsc::Sender<Command>,
     pub(crate) commands: mpsc::Sender<Command>,
-    pub(crate) head: Arc<watch::Sender<Head>>,
+    pub(crate) head: Arc<watch::Sender<PeerHead>>,
     pub(crate) protected: Arc<watch::Sender<BTreeSet<PeerId>>>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Receiver<Vec<Multiaddr>>,
 }
 
 impl NetworkHandle {
-    /// This node's identity.
+    /// Returns this node's peer ID.
     pub fn peer_id(&self) -> PeerId {
         self.peer_id
     }
 
-    /// Peers whose handshake is done.
+    /// Returns the number of peers that have completed the handshake.
     pub fn peer_count(&self) -> usize {
         self.peer_count.load(Ordering::Relaxed)
     }
 
-    /// Addresses that this node listens on, each ending in its peer id.
+    /// Returns the addresses that this node listens on, each ending in its peer ID.
     pub fn listen_addresses(&self) -> Vec<Multiaddr> {
         self.listening.borrow().clone()
     }
 
-    /// Gossips `data` to the peers of this chain. Waits while the queue to the network is full. Gossiping the same bytes
-    /// again sends them again, as a rebroadcast of a vote must.
+    /// Gossips `data` to the peers of this chain, waiting if the command queue is full. Publishing the same bytes again
+    /// rebroadcasts them.
     ///
-    /// Success means that the network has it: a node without peers has nobody to send it to, and nothing is kept.
+    /// Success means only that the message was queued. If there are no peers, it is dropped.
     ///
     /// # Errors
-    /// [`NetworkError::TooLarge`] past [`Topic::bytes_max`]; [`NetworkError::Stopped`].
+    /// Returns [`NetworkError::TooLarge`] if `data` exceeds [`Topic::bytes_max`], or [`NetworkError::Stopped`].
     pub async fn publish(&self, topic: Topic, data: Bytes) -> Result<(), NetworkError> {
         check_size(topic.name(), data.len(), topic.bytes_max())?;
         self.queue(topic).send(Command::Publish { topic, data }).await.map_err(|_| NetworkError::Stopped)
     }
 
-    /// [`Self::publish`] that never waits.
+    /// Gossips `data` like [`Self::publish`], but never waits.
     ///
     /// # Errors
-    /// Also [`NetworkError::Busy`] when the queue to the network is full.
+    /// Returns the errors of [`Self::publish`], or [`NetworkError::Busy`] if the command queue is full.
     pub fn try_publish(&self, topic: Topic, data: Bytes) -> Result<(), NetworkError> {
         check_size(topic.name(), data.len(), topic.bytes_max())?;
         let queue = self.queue(topic);
-        queue.try_send(Command::Publish { topic, data }).map_err(|error| refused(error, queue))
+        queue.try_send(Command::Publish { topic, data }).map_err(|error| send_error(error, queue))
     }
 
-    /// The verdict over a gossiped message. Never waits; if the queue is full the message is ignored.
+    /// Reports the verdict on a gossip message without waiting. If the command queue is full, the message is ignored.
     pub fn validate(&self, token: MessageToken, verdict: Verdict) {
         self.send_urgent("verdicts", Command::Validate { token, verdict });
     }
 
-    /// Asks a connected peer, and waits for its answer, at most the configured time.
+    /// Sends a request to a connected peer and waits for the response, up to the configured timeout.
+    ///
+    /// A timeout or a malformed frame lowers the peer's score automatically. The caller must [report](Self::report) a
+    /// response with invalid content.
     ///
     /// # Errors
-    /// See [`RequestError`]. The peer's score falls by itself on a timeout or a broken answer; a wrong answer is for the
-    /// caller to [report](Self::report).
+    /// Returns a [`RequestError`] if no response is received.
     pub async fn request(&self, peer: PeerId, protocol: Protocol, data: Bytes) -> Result<Bytes, RequestError> {
         let (bytes, bytes_max) = (data.len(), protocol.request_bytes_max());
         if bytes > bytes_max {
             return Err(RequestError::TooLarge { bytes, bytes_max });
         }
-        let (answer, receive) = oneshot::channel();
-        let command = Command::Request { peer, protocol, data, answer };
+        let (reply, receive) = oneshot::channel();
+        let command = Command::Request { peer, protocol, data, reply };
         self.commands.send(command).await.map_err(|_| RequestError::Stopped)?;
         receive.await.unwrap_or(Err(RequestError::Stopped))
     }
 
-    /// Lowers a peer's score by what it did; it may be banned for it. Never waits.
-    pub fn report(&self, peer: PeerId, offence: Offence) {
-        self.send_urgent("reports", Command::Report { peer, offence });
+    /// Lowers a peer's score for an offense, which may get it banned. This method never waits.
+    pub fn report(&self, peer: PeerId, offense: Offense) {
+        self.send_urgent("reports", Command::Report { peer, offense });
     }
 
-    /// This node's own head, told to new peers at the handshake and to others within a second. The last one counts.
-    pub fn update_head(&self, head: Head) {
+    /// Sets this node's head. New peers receive it in the handshake, and connected peers within about a second.
+    pub fn update_head(&self, head: PeerHead) {
         self.head.send_replace(head);
     }
 
-    /// The peers that are kept a place whatever strangers do: validators of the current sets, at most
-    /// [`limits::PROTECTED_PEERS_MAX`]; those past it are not protected. Replaces the last such set. Trusted peers of the
-    /// configuration are always protected.
+    /// Replaces the set of validator peers, which are exempt from the peer limit. Only the first
+    /// [`limits::PROTECTED_PEERS_MAX`] are protected. Trusted peers are always protected.
     pub fn protect(&self, peers: BTreeSet<PeerId>) {
         self.protected.send_replace(peers);
     }
 
-    /// Connected peers, for display.
+    /// Returns information about the connected peers.
     ///
     /// # Errors
-    /// [`NetworkError::Stopped`].
+    /// Returns [`NetworkError::Stopped`] if the network has stopped.
     pub async fn peers(&self) -> Result<Vec<PeerInfo>, NetworkError> {
-        let (answer, receive) = oneshot::channel();
-        self.commands.send(Command::Peers { answer }).await.map_err(|_| NetworkError::Stopped)?;
+        let (reply, receive) = oneshot::channel();
+        self.commands.send(Command::Peers { reply }).await.map_err(|_| NetworkError::Stopped)?;
         receive.await.map_err(|_| NetworkError::Stopped)
     }
 
-    /// Figures of the moment.
+    /// Returns the current network statistics.
     ///
     /// # Errors
-    /// [`NetworkError::Stopped`].
+    /// Returns [`NetworkError::Stopped`] if the network has stopped.
     pub async fn counts(&self) -> Result<NetworkCounts, NetworkError> {
-        let (answer, receive) = oneshot::channel();
-        self.commands.send(Command::Counts { answer }).await.map_err(|_| NetworkError::Stopped)?;
+        let (reply, receive) = oneshot::channel();
+        self.commands.send(Command::Counts { reply }).await.map_err(|_| NetworkError::Stopped)?;
         receive.await.map_err(|_| NetworkError::Stopped)
     }
 
-    /// Connects to a peer and keeps the connection, as if it were in the configuration's trusted peers.
+    /// Adds a trusted peer and connects to it.
     ///
     /// # Errors
-    /// [`NetworkError::Address`] unless the address ends in `/p2p/<peer id>` over TCP or QUIC; [`NetworkError::Stopped`].
+    /// Returns [`NetworkError::Address`] unless the address uses TCP or QUIC and ends in `/p2p/<peer id>`, or
+    /// [`NetworkError::Stopped`].
     pub async fn add_peer(&self, address: Multiaddr) -> Result<PeerId, NetworkError> {
         let peer = crate::config::peer_of("add peer", &address)?;
         self.commands.send(Command::AddPeer { peer, address }).await.map_err(|_| NetworkError::Stopped)?;
         Ok(peer)
     }
 
-    /// Forgets a peer and closes its connections. It may come back by itself.
+    /// Removes a peer from the address book and the trusted set, and disconnects it. The peer may still reconnect.
     ///
     /// # Errors
-    /// [`NetworkError::Stopped`].
+    /// Returns [`NetworkError::Stopped`] if the network has stopped.
     pub async fn remove_peer(&self, peer: PeerId) -> Result<(), NetworkError> {
         self.commands.send(Command::RemovePeer { peer }).await.map_err(|_| NetworkError::Stopped)
     }
 
-    /// Stops the network: the address book is written, connections are closed. Returns when that is done.
+    /// Stops the network, and returns once the address book is saved and the connections are closed.
     pub async fn shutdown(&self) {
-        let (answer, receive) = oneshot::channel();
-        if self.urgent.send(Command::Shutdown { answer }).await.is_ok() {
-            // An error means that the task is gone already.
+        let (reply, receive) = oneshot::channel();
+        if self.urgent.send(Command::Shutdown { reply }).await.is_ok() {
+            // An error means that the task has already exited.
             let _ = receive.await;
         }
     }
@@ -169,56 +172,56 @@ fn check_size(kind: &'static str, bytes: usize, bytes_max: usize) -> Result<(), 
     if bytes > bytes_max { Err(NetworkError::TooLarge { kind, bytes, bytes_max }) } else { Ok(()) }
 }
 
-fn refused(error: mpsc::error::TrySendError<Command>, queue: &mpsc::Sender<Command>) -> NetworkError {
+fn send_error(error: mpsc::error::TrySendError<Command>, queue: &mpsc::Sender<Command>) -> NetworkError {
     match error {
         mpsc::error::TrySendError::Full(_) => NetworkError::Busy { queue: queue.max_capacity() },
         mpsc::error::TrySendError::Closed(_) => NetworkError::Stopped,
     }
 }
 
-/// A connected peer, for display (`admin_peers`, `pervade status`).
+/// Information about a connected peer, for `admin_peers` and `pervade status`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PeerInfo {
-    /// Its identity.
+    /// The peer ID.
     pub peer: PeerId,
-    /// Its address.
+    /// The remote address of the connection.
     pub address: Multiaddr,
-    /// Who opened the connection.
+    /// The direction of the connection.
     pub direction: Direction,
-    /// Its program, as it says.
+    /// The client name and version that the peer reports.
     pub agent: String,
-    /// Its head, as it says.
-    pub head: Head,
-    /// 0 at best; at -100 it is banned.
+    /// The head that the peer reports.
+    pub head: PeerHead,
+    /// The peer's score, from 0 (best) to -100 (banned).
     pub score: i32,
-    /// Whether it is kept a place: trusted, or a validator.
+    /// Whether the peer is trusted or a validator.
     pub protected: bool,
-    /// Round trip of the last ping, milliseconds.
+    /// The round-trip time of the last ping, in milliseconds.
     pub ping_ms: Option<u64>,
-    /// Since when it is connected, seconds.
+    /// The age of the connection, in seconds.
     pub connected_seconds: u64,
 }
 
-/// Figures of the moment, also shown as metrics.
+/// A snapshot of the network statistics, which are also exported as metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct NetworkCounts {
-    /// Peers whose handshake is done.
+    /// The number of peers that have completed the handshake.
     pub peers: usize,
-    /// Connections that stand, those before their handshake included.
+    /// The number of established connections, including those still in the handshake.
     pub connections: usize,
-    /// Connections whose other end has not proved its key.
-    pub unfinished: usize,
-    /// Peers in the address book.
+    /// The number of unauthenticated connections.
+    pub pending: usize,
+    /// The number of peers in the address book.
     pub addresses: usize,
-    /// Bans in force.
+    /// The number of active bans.
     pub bans: usize,
-    /// Requests of peers in progress.
+    /// The number of inbound requests in flight.
     pub requests_in: usize,
-    /// Requests of this node in progress.
+    /// The number of outbound requests in flight.
     pub requests_out: usize,
 }
 
-/// Takes the answer to a peer's request.
+/// A handle for responding to a peer's request.
 #[derive(Debug)]
 pub struct Responder {
     pub(crate) protocol: Protocol,
@@ -227,53 +230,53 @@ pub struct Responder {
 }
 
 impl Responder {
-    /// Largest answer, bytes.
+    /// Returns the maximum response size, in bytes.
     pub fn bytes_max(&self) -> usize {
         self.protocol.response_bytes_max()
     }
 
-    /// Sends the answer. Never waits; the peer may be gone already.
+    /// Queues the response without waiting. It is discarded if the peer has disconnected.
     ///
     /// # Errors
-    /// [`NetworkError::TooLarge`] past [`Self::bytes_max`]; [`NetworkError::Busy`], [`NetworkError::Stopped`]. The peer
-    /// then learns that there is no answer.
+    /// Returns [`NetworkError::TooLarge`] if `data` exceeds [`Self::bytes_max`], [`NetworkError::Busy`] or
+    /// [`NetworkError::Stopped`]. The request then fails for the peer.
     pub fn respond(self, data: Bytes) -> Result<(), NetworkError> {
         check_size(self.protocol.name(), data.len(), self.bytes_max())?;
         let command = Command::Respond { protocol: self.protocol, channel: self.channel, data };
-        self.commands.try_send(command).map_err(|error| refused(error, &self.commands))
+        self.commands.try_send(command).map_err(|error| send_error(error, &self.commands))
     }
 }
 
-/// From a handle to the swarm task.
+/// A command from a handle to the swarm task.
 #[derive(Debug)]
 pub(crate) enum Command {
     Publish { topic: Topic, data: Bytes },
     Validate { token: MessageToken, verdict: Verdict },
-    Request { peer: PeerId, protocol: Protocol, data: Bytes, answer: oneshot::Sender<Result<Bytes, RequestError>> },
+    Request { peer: PeerId, protocol: Protocol, data: Bytes, reply: oneshot::Sender<Result<Bytes, RequestError>> },
     Respond { protocol: Protocol, channel: ResponseChannel<Bytes>, data: Bytes },
-    Report { peer: PeerId, offence: Offence },
-    Peers { answer: oneshot::Sender<Vec<PeerInfo>> },
-    Counts { answer: oneshot::Sender<NetworkCounts> },
+    Report { peer: PeerId, offense: Offense },
+    Peers { reply: oneshot::Sender<Vec<PeerInfo>> },
+    Counts { reply: oneshot::Sender<NetworkCounts> },
     AddPeer { peer: PeerId, address: Multiaddr },
     RemovePeer { peer: PeerId },
-    Shutdown { answer: oneshot::Sender<()> },
+    Shutdown { reply: oneshot::Sender<()> },
 }
 
-/// The swarm task's end of a handle.
+/// The swarm task's end of the handle's channels.
 #[derive(Debug)]
 pub(crate) struct Commands {
     pub(crate) urgent: mpsc::Receiver<Command>,
     pub(crate) others: mpsc::Receiver<Command>,
-    pub(crate) head: watch::Receiver<Head>,
+    pub(crate) head: watch::Receiver<PeerHead>,
     pub(crate) protected: watch::Receiver<BTreeSet<PeerId>>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
-    /// For responders; weak, so that the task does not keep itself alive.
+    /// The sender that responders use. It is weak so that the task does not keep itself alive.
     pub(crate) responses: mpsc::WeakSender<Command>,
 }
 
-/// A handle and the task's end of it.
-pub(crate) fn handle(peer_id: PeerId, head: Head) -> (NetworkHandle, Commands) {
+/// Creates a handle and the task's end of its channels.
+pub(crate) fn handle(peer_id: PeerId, head: PeerHead) -> (NetworkHandle, Commands) {
     let (urgent, urgent_in) = mpsc::channel(limits::URGENT_COMMANDS_MAX);
     let (commands, commands_in) = mpsc::channel(limits::COMMANDS_MAX);
     let (head, head_in) = watch::channel(head);

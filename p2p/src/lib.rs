@@ -1,32 +1,34 @@
-//! The network between nodes: one libp2p swarm, its peers, and what they may do.
+//! Peer-to-peer networking for Pervade: gossip, request-response protocols and peer management on one libp2p swarm.
 //!
 //! ```text
 //!            NetworkHandle                                NetworkEvents
 //!   publish, validate, request, respond          peers │ consensus │ requests │ gateway │ transactions
-//!   report, update_head, protect, peers                 ▲ bounded queues, by urgency
+//!   report, update_head, protect, peers                 ▲ bounded queues, by priority
 //!                │ bounded queues                       │
 //!                ▼                                      │
 //!   ┌─ driver: one task ────────────────────────────────┴──────────────────────────────────────────┐
-//!   │ address book, dials     handshake: chain id, genesis, forks      reputation, bans            │
+//!   │ address book, dialing     handshake: chain ID, genesis, forks      reputation, bans          │
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
-//!   │ gate │ gossipsub: four topics a chain │ status, peers, sync, content, snapshot │ identify, ping │
+//!   │ gate │ gossipsub: four topics │ status, peers, sync, content, snapshot │ identify, ping      │
 //!   ├──────────────────────────────────────────────────────────────────────────────────────────────┤
-//!   │ throttle: bytes a second of each peer                                                        │
-//!   │ TCP + noise + yamux │ QUIC │ names                                                           │
+//!   │ throttle: bandwidth limit per peer                                                           │
+//!   │ TCP + Noise + Yamux │ QUIC │ DNS                                                             │
 //!   └──────────────────────────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
+//! # Example
+//!
 //! ```no_run
 //! # async fn example(spec: pervade_chainspec::ChainSpec) -> Result<(), pervade_p2p::NetworkError> {
-//! use pervade_p2p::{ChainIdentity, Head, NetworkConfig, NetworkEvent, Topic, Verdict};
+//! use pervade_p2p::{ChainIdentity, NetworkConfig, NetworkEvent, PeerHead, Topic, Verdict};
 //!
 //! let config = NetworkConfig::new("data/nodekey".into());
-//! let (network, mut events) = pervade_p2p::start(config, ChainIdentity::new(&spec), Head::default())?;
+//! let (network, mut events) = pervade_p2p::start(config, ChainIdentity::new(&spec), PeerHead::default())?;
 //! network.publish(Topic::Transactions, "a batch".into()).await?;
 //! while let Some(event) = events.recv().await {
 //!     match event {
 //!         NetworkEvent::Message(message) => network.validate(message.token, Verdict::Accept),
-//!         NetworkEvent::Request(request) => request.responder.respond("an answer".into())?,
+//!         NetworkEvent::Request(request) => request.responder.respond("a response".into())?,
 //!         NetworkEvent::PeerConnected { peer, status, .. } => println!("{peer} is at {}", status.head.number),
 //!         NetworkEvent::PeerStatus { .. } | NetworkEvent::PeerDisconnected { .. } => {}
 //!     }
@@ -35,18 +37,20 @@
 //! # }
 //! ```
 //!
-//! What holds:
-//! - Nothing a peer sends makes this crate panic, and everything it can fill has a limit: see [`limits`].
-//! - A slow consumer loses messages, each counted; it never slows the swarm down, and transactions never take the place
-//!   of votes. Events about peers are not lost.
-//! - A message is forwarded after the consumer accepted it, not before. What it rejects costs its sender.
-//! - Strangers never take the place of trusted peers and validators, and a peer of another chain gets no further than the
-//!   handshake.
-//! - Identities are proved: a peer id is the hash of a key that its owner has (noise, TLS). What peers *say*, their status
-//!   and addresses, is a claim.
+//! # Invariants
 //!
-//! Not here: what messages mean, whether blocks, votes and transactions are valid, what to ask whom, and validator keys.
-//! The bytes on the wire are drawn in the modules that write them, and in `docs/network-protocol.md`.
+//! - No peer input causes a panic, and every resource that a peer can consume has a limit (see [`limits`]).
+//! - A slow consumer never blocks the swarm. Its messages are dropped and counted instead. Transactions never displace
+//!   votes, and peer events are never dropped.
+//! - A gossip message is forwarded only after the consumer accepts it. A rejection penalizes the sender.
+//! - Untrusted peers never displace trusted peers or validators. Peers from other chains fail the handshake.
+//! - Peer IDs are authenticated by Noise or TLS. The status and addresses that a peer reports are unverified.
+//!
+//! # Non-goals
+//!
+//! This crate does not interpret or validate messages, choose which peer to query, or handle validator keys.
+//!
+//! Each module documents its wire format. `docs/reference/network-protocol.md` has the complete specification.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing))]
@@ -54,7 +58,7 @@
 mod address_book;
 mod address_file;
 mod backlog;
-mod behaviour;
+mod behavior;
 mod chain;
 mod config;
 mod driver;
@@ -84,12 +88,12 @@ pub use config::{
 };
 pub use driver::start;
 pub use error::{NetworkError, RequestError};
-pub use event::{Direction, GossipMessage, InboundRequest, Lane, MessageToken, NetworkEvent, NetworkEvents};
+pub use event::{Direction, EventQueue, GossipMessage, InboundRequest, MessageToken, NetworkEvent, NetworkEvents};
 pub use handle::{NetworkCounts, NetworkHandle, PeerInfo, Responder};
 pub use libp2p::{Multiaddr, PeerId};
 pub use node_key::load_or_create_node_key;
 pub use peer_exchange::PEERS_VERSION;
-pub use reputation::{BAN_SCORE, Offence, RECOVERY_PER_POINT};
+pub use reputation::{BAN_SCORE, Offense, RECOVERY_PER_POINT};
 pub use request::Protocol;
-pub use status::{Head, STATUS_BYTES, STATUS_VERSION, Status};
+pub use status::{PeerHead, STATUS_BYTES, STATUS_VERSION, Status};
 pub use topic::{GOSSIP_VERSION, Topic, Verdict};

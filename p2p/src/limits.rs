@@ -1,130 +1,137 @@
-//! Every limit of the network, with its reason. Sizes in bytes unless the name says otherwise.
+//! The limits of the network layer. Sizes are in bytes unless the name indicates otherwise.
 //!
-//! None of them is part of the chain: a peer with other limits still agrees on blocks. What an operator may turn is in
+//! These limits are not consensus rules, so nodes with different values still agree on blocks. Operator settings are in
 //! [`crate::NetworkConfig`].
 use std::time::Duration;
 
 // --- Gossip ---------------------------------------------------------------------------------------------
 
-/// A vote is some 200 bytes; a proposal may carry a certificate of 128 signatures.
+/// The maximum size of a consensus message. A vote is about 200 bytes, and a certificate has up to 128 signatures.
 pub const CONSENSUS_MESSAGE_BYTES_MAX: usize = 64 * 1024;
-/// A part of a block with its proof. Small enough that parts travel in parallel, large enough that a block of 5 MB is few.
+/// The maximum size of a block part with its proof. It lets parts propagate in parallel without splitting a 5 MB block
+/// into too many.
 pub const BLOCK_PART_BYTES_MAX: usize = 256 * 1024;
-/// A batch of transactions. One transaction of the pool's largest size fits.
+/// The maximum size of a transaction batch. It fits the largest transaction that the pool accepts.
 pub const TRANSACTIONS_MESSAGE_BYTES_MAX: usize = 256 * 1024;
-/// Signatures of gateways under observations: a result of 24 KiB fits with its signature.
+/// The maximum size of a gateway message. It fits a 24 KiB result with its signature.
 pub const GATEWAY_MESSAGE_BYTES_MAX: usize = 32 * 1024;
-/// What protobuf and the topic's name add to a message in a gossip frame.
+/// The allowance for protobuf framing and the topic name around a gossip message.
 pub const GOSSIP_OVERHEAD_BYTES: usize = 256;
-/// A gossip frame: one largest message, or control messages of all topics.
+/// The maximum size of a gossip frame. It fits the largest message, or the control messages of all topics.
 pub const GOSSIP_FRAME_BYTES_MAX: usize = 512 * 1024;
-/// Messages in one gossip frame. Ours carry one.
+/// The maximum number of messages in a gossip frame. Pervade nodes send one per frame.
 pub const GOSSIP_FRAME_MESSAGES_MAX: usize = 64;
-/// Gossip frames that wait for one slow peer; more are dropped, and the peer's score with them.
+/// The maximum number of gossip frames queued for a slow peer. Further frames are dropped.
 pub const GOSSIP_QUEUE_FRAMES_MAX: usize = 512;
-/// Subscriptions in one gossip frame; there are four topics.
+/// The maximum number of subscriptions in a gossip frame. There are four topics.
 pub const SUBSCRIPTIONS_PER_FRAME_MAX: usize = 16;
-/// Messages of one topic that one peer may send in a second, on average. Twice that at once.
+/// The maximum sustained number of messages per second, peer and topic. Bursts may be twice as large.
 pub const GOSSIP_MESSAGES_PER_SECOND_MAX: u32 = 4_000;
-/// Contents of a topic whose repetitions are counted, so that a vote that is sent again is not taken for a duplicate.
+/// The number of contents per topic whose repeat counter is tracked, so that rebroadcasts are not dropped as
+/// duplicates.
 pub const REPEATED_CONTENTS_MAX: usize = 16_384;
 
 // --- Requests -------------------------------------------------------------------------------------------
 
-/// A status: 109 bytes in version 1; later versions may append.
+/// The maximum size of a status message. Version 1 has 109 bytes, and later versions may append fields.
 pub const STATUS_BYTES_MAX: usize = 512;
-/// A request for peers: its version.
+/// The maximum size of a peer exchange request, which contains only a version.
 pub const PEERS_REQUEST_BYTES_MAX: usize = 16;
-/// Peers told in one answer.
-pub const PEERS_TOLD_MAX: usize = 16;
-/// An answer with that many peers and their addresses.
+/// The maximum number of peers in a peer exchange response.
+pub const PEERS_PER_RESPONSE_MAX: usize = 16;
+/// The maximum size of a peer exchange response.
 pub const PEERS_RESPONSE_BYTES_MAX: usize = 32 * 1024;
-/// A request for blocks: a range, or a list of hashes.
+/// The maximum size of a block sync request.
 pub const SYNC_REQUEST_BYTES_MAX: usize = 16 * 1024;
-/// Blocks with certificates. The largest block (10 MiB, EIP-7934) fits; many small ones come in one answer.
+/// The maximum size of a block sync response. It fits the largest block (10 MiB, EIP-7934) or many small ones, with
+/// their certificates.
 pub const SYNC_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// A request for content: a list of hashes.
+/// The maximum size of a content request, which is a list of hashes.
 pub const CONTENT_REQUEST_BYTES_MAX: usize = 16 * 1024;
-/// Contents of 24 KiB each, many in one answer.
+/// The maximum size of a content response. It fits many blobs of 24 KiB each.
 pub const CONTENT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// A request for a part of a snapshot: its block, and which part.
+/// The maximum size of a snapshot request, which identifies a block and a part of its snapshot.
 pub const SNAPSHOT_REQUEST_BYTES_MAX: usize = 64;
-/// A piece of a snapshot: about 1 MiB, and what its last record is longer.
+/// The maximum size of a snapshot response. A piece is about 1 MiB, plus the remainder of its last record.
 pub const SNAPSHOT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Requests of one protocol in progress with one peer, in each direction.
+/// The maximum number of requests in flight per peer and protocol, in each direction.
 pub const REQUESTS_PER_PEER_MAX: usize = 8;
-/// Requests of the consumer in progress with all peers: answers of the largest size still fit memory.
+/// The maximum total number of outbound requests in flight. It bounds the memory needed for responses.
 pub const REQUESTS_OUT_MAX: usize = 32;
-/// Requests of peers in progress, of one protocol, until their answer is sent: the same reason.
+/// The maximum number of inbound requests in flight per protocol. It bounds the memory needed for responses.
 pub const REQUESTS_IN_MAX: usize = 32;
-/// Of these, for peers that are neither trusted nor validators: who reads no answers must not keep a validator from catching up.
-pub const REQUESTS_OF_STRANGERS_MAX: usize = REQUESTS_IN_MAX / 2;
-/// Time for a request, its answer included.
+/// The share of [`REQUESTS_IN_MAX`] available to untrusted peers, so that peers that never read their responses cannot
+/// keep a validator from syncing.
+pub const UNTRUSTED_REQUESTS_MAX: usize = REQUESTS_IN_MAX / 2;
+/// The timeout for a request and its response.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time after which a connection is dead on which no ping was answered: pings go out every 3 s, and an answer may take 10 s.
-pub const PING_SILENCE_MAX: Duration = Duration::from_secs(14);
-/// Time for the handshake after the connection stands: status and all topics.
+/// The time without a ping response after which a connection is closed. Pings are sent every 3 s, and a response may
+/// take 10 s.
+pub const PING_RESPONSE_TIMEOUT: Duration = Duration::from_secs(14);
+/// The time that a newly connected peer has to send its status and subscribe to all topics.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 // --- Connections ----------------------------------------------------------------------------------------
 
-/// Connections that have not proved a key yet, all together.
+/// The maximum total number of unauthenticated inbound connections.
 pub const CONNECTIONS_PENDING_IN_MAX: usize = 128;
-/// Dials in progress.
+/// The maximum number of dials in progress.
 pub const CONNECTIONS_PENDING_OUT_MAX: usize = 32;
-/// Connections to one peer: both sides may dial at once, over TCP and QUIC.
+/// The maximum number of connections per peer. Both sides may dial simultaneously, over TCP and QUIC.
 pub const CONNECTIONS_PER_PEER_MAX: usize = 3;
-/// Streams of one connection in each direction.
+/// The maximum number of streams per connection, in each direction.
 pub const STREAMS_PER_CONNECTION_MAX: usize = 256;
-/// Time for TCP or QUIC, encryption and multiplexing together.
+/// The timeout for establishing a connection, including encryption and multiplexing.
 pub const CONNECTION_UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time after which a connection that nobody uses is closed.
+/// The time after which an idle connection is closed.
 pub const CONNECTION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Peers that are reserved a place: four sets of validators.
+/// The maximum number of protected peers. It fits four validator sets of the maximum size.
 pub const PROTECTED_PEERS_MAX: usize = 512;
-/// What a stranger may send in a second on all its streams; the rest waits in its own socket.
-pub const STRANGER_BYTES_PER_SECOND_MAX: u64 = 8 * 1024 * 1024;
-/// What a trusted or protected peer may send in a second.
+/// The inbound bandwidth limit of an untrusted peer, across all of its streams. Flow control holds back any excess.
+pub const UNTRUSTED_BYTES_PER_SECOND_MAX: u64 = 8 * 1024 * 1024;
+/// The inbound bandwidth limit of a trusted peer or validator.
 pub const TRUSTED_BYTES_PER_SECOND_MAX: u64 = 256 * 1024 * 1024;
 
 // --- Addresses ------------------------------------------------------------------------------------------
 
-/// Peers of the address book.
+/// The maximum number of peers in the address book.
 pub const ADDRESS_BOOK_PEERS_MAX: usize = 1_024;
-/// Addresses kept of one peer: TCP and QUIC over IPv4, IPv6 and a name.
+/// The maximum number of addresses per peer. It covers TCP and QUIC over IPv4, IPv6 and DNS.
 pub const ADDRESSES_PER_PEER_MAX: usize = 8;
-/// A multiaddr in binary: the longest DNS name, a port and a peer id fit.
+/// The maximum size of a binary multiaddr. It fits the longest DNS name, a port and a peer ID.
 pub const ADDRESS_BYTES_MAX: usize = 320;
-/// Peers and networks that are banned at once; the ban that ends first makes room.
+/// The maximum number of banned peers, and of banned IP addresses. At the limit, the ban that expires first is evicted.
 pub const BANS_MAX: usize = 4_096;
-/// Peers whose score is remembered after they left.
+/// The maximum number of stored peer scores, including those of disconnected peers.
 pub const REMEMBERED_SCORES_MAX: usize = 4_096;
 
 // --- Queues ---------------------------------------------------------------------------------------------
 
-/// Consensus messages and block parts that wait for the consumer.
+/// The capacity of the queue for consensus messages and block parts.
 pub const CONSENSUS_QUEUE_MAX: usize = 1_024;
-/// Those of one peer among them: a flood must not take the places of votes. A largest block in parts, and votes.
-pub const CONSENSUS_QUEUE_OF_PEER_MAX: usize = CONSENSUS_QUEUE_MAX / 4;
-/// Requests of peers that wait for the consumer.
+/// The share of the consensus queue available to one peer, so that a flood cannot displace votes. It fits the parts of
+/// the largest block and some votes.
+pub const CONSENSUS_QUEUE_PER_PEER_MAX: usize = CONSENSUS_QUEUE_MAX / 4;
+/// The capacity of the queue for inbound requests.
 pub const REQUEST_QUEUE_MAX: usize = 256;
-/// Batches of transactions that wait for the consumer; more are dropped, and come again by other ways.
+/// The capacity of the queue for transaction batches. Dropped transactions arrive again from other peers or in a
+/// rebroadcast.
 pub const TRANSACTION_QUEUE_MAX: usize = 256;
-/// Gateway messages that wait for the consumer.
+/// The capacity of the queue for gateway messages.
 pub const GATEWAY_QUEUE_MAX: usize = 512;
-/// Bytes of all waiting messages of one queue.
+/// The maximum total size of the messages in one queue.
 pub const QUEUE_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Events about peers that wait for the consumer. One peer has at most one that is not yet in the queue.
+/// The capacity of the queue for peer events. Further events are coalesced to one per peer.
 pub const PEER_QUEUE_MAX: usize = 256;
-/// Commands of consensus, verdicts and answers that wait for the swarm.
+/// The capacity of the queue for urgent commands: consensus messages, verdicts and responses.
 pub const URGENT_COMMANDS_MAX: usize = 8_192;
-/// Other commands that wait for the swarm.
+/// The capacity of the queue for all other commands.
 pub const COMMANDS_MAX: usize = 1_024;
 
 const _: () = {
     assert!(BLOCK_PART_BYTES_MAX + GOSSIP_OVERHEAD_BYTES <= GOSSIP_FRAME_BYTES_MAX);
     assert!(TRANSACTIONS_MESSAGE_BYTES_MAX + GOSSIP_OVERHEAD_BYTES <= GOSSIP_FRAME_BYTES_MAX);
     assert!(CONSENSUS_MESSAGE_BYTES_MAX <= BLOCK_PART_BYTES_MAX && GATEWAY_MESSAGE_BYTES_MAX <= BLOCK_PART_BYTES_MAX);
-    assert!(PEERS_RESPONSE_BYTES_MAX >= PEERS_TOLD_MAX * ADDRESSES_PER_PEER_MAX * 64);
+    assert!(PEERS_RESPONSE_BYTES_MAX >= PEERS_PER_RESPONSE_MAX * ADDRESSES_PER_PEER_MAX * 64);
     assert!(QUEUE_BYTES_MAX > GOSSIP_FRAME_BYTES_MAX);
 };

@@ -1,8 +1,8 @@
-//! Figures about the network. Listed with their meaning in `docs/metrics.md`.
-use crate::{handle::NetworkCounts, reputation::Offence, topic::Topic};
+//! Network metrics, which are documented in `docs/reference/metrics.md`.
+use crate::{handle::NetworkCounts, reputation::Offense, topic::Topic};
 use metrics::{counter, gauge};
 
-/// Something had no room in a queue.
+/// Counts an item that was dropped because its queue was full.
 pub(crate) fn count_dropped(queue: &'static str) {
     counter!("pervade_p2p_dropped_total", "queue" => queue).increment(1);
 }
@@ -17,25 +17,25 @@ pub(crate) fn count_request(protocol: &'static str, outcome: &'static str) {
     counter!("pervade_p2p_requests_total", "protocol" => protocol, "outcome" => outcome).increment(1);
 }
 
-pub(crate) fn count_offence(offence: Offence) {
-    counter!("pervade_p2p_offences_total", "kind" => offence.name()).increment(1);
+pub(crate) fn count_offense(offense: Offense) {
+    counter!("pervade_p2p_offenses_total", "kind" => offense.name()).increment(1);
 }
 
 pub(crate) fn count_ban() {
     counter!("pervade_p2p_bans_total").increment(1);
 }
 
-pub(crate) fn count_refused(reason: &'static str) {
-    counter!("pervade_p2p_connections_refused_total", "reason" => reason).increment(1);
+pub(crate) fn count_rejected(reason: &'static str) {
+    counter!("pervade_p2p_connections_rejected_total", "reason" => reason).increment(1);
 }
 
-pub(crate) fn show(counts: &NetworkCounts) {
-    let figure = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
-    gauge!("pervade_p2p_peers").set(figure(counts.peers));
-    gauge!("pervade_p2p_connections").set(figure(counts.connections));
-    gauge!("pervade_p2p_connections_unfinished").set(figure(counts.unfinished));
-    gauge!("pervade_p2p_addresses").set(figure(counts.addresses));
-    gauge!("pervade_p2p_bans").set(figure(counts.bans));
-    gauge!("pervade_p2p_requests_in").set(figure(counts.requests_in));
-    gauge!("pervade_p2p_requests_out").set(figure(counts.requests_out));
+pub(crate) fn record_counts(counts: &NetworkCounts) {
+    let to_gauge = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
+    gauge!("pervade_p2p_peers").set(to_gauge(counts.peers));
+    gauge!("pervade_p2p_connections").set(to_gauge(counts.connections));
+    gauge!("pervade_p2p_connections_pending").set(to_gauge(counts.pending));
+    gauge!("pervade_p2p_addresses").set(to_gauge(counts.addresses));
+    gauge!("pervade_p2p_bans").set(to_gauge(counts.bans));
+    gauge!("pervade_p2p_requests_in").set(to_gauge(counts.requests_in));
+    gauge!("pervade_p2p_requests_out").set(to_gauge(counts.requests_out));
 }

@@ -1,4 +1,5 @@
-//! Names of peers are looked up at every dial, as the system does it: who changes `/etc/hosts` or the DNS reaches nodes that run.
+//! DNS resolution for peer addresses. Names go through the system resolver on every dial, so changes to `/etc/hosts` or
+//! DNS take effect without a restart.
 use libp2p::{
     Multiaddr, Transport,
     core::transport::{Boxed, DialOpts, ListenerId, TransportError, TransportEvent},
@@ -13,25 +14,25 @@ use std::{
     task::{Context, Poll},
 };
 
-/// Addresses of a name that are tried, one after another.
+/// The maximum number of resolved addresses that are tried, sequentially, for one name.
 const ADDRESSES_PER_NAME_MAX: usize = 16;
 
 type Lookup = Pin<Box<dyn Future<Output = io::Result<Vec<IpAddr>>> + Send>>;
 
-/// A transport to addresses that also dials names.
-pub(crate) struct Named<O> {
+/// A transport wrapper that resolves DNS names before dialing.
+pub(crate) struct DnsTransport<O> {
     direct: Arc<Mutex<Boxed<O>>>,
     lookup: fn(String) -> Lookup,
 }
 
-impl<O> Named<O> {
-    /// Names are those of this machine's resolver.
+impl<O> DnsTransport<O> {
+    /// Wraps a transport, using the system resolver.
     pub(crate) fn new(direct: Boxed<O>) -> Self {
-        Self { direct: Arc::new(Mutex::new(direct)), lookup: look_up }
+        Self { direct: Arc::new(Mutex::new(direct)), lookup: resolve }
     }
 }
 
-impl<O: Send + 'static> Transport for Named<O> {
+impl<O: Send + 'static> Transport for DnsTransport<O> {
     type Output = O;
     type Error = io::Error;
     type ListenerUpgrade = <Boxed<O> as Transport>::ListenerUpgrade;
@@ -49,11 +50,12 @@ impl<O: Send + 'static> Transport for Named<O> {
         let Some(name) = name_of(&address) else { return self.direct.lock().dial(address, options) };
         let (found, direct) = ((self.lookup)(name), self.direct.clone());
         Ok(Box::pin(async move {
-            let mut failure = io::Error::new(io::ErrorKind::NotFound, format!("{address}: the name has no address"));
-            let addresses = found.await?.into_iter().filter_map(|ip| at(&address, ip));
+            let mut failure =
+                io::Error::new(io::ErrorKind::NotFound, format!("{address}: the name resolved to no usable address"));
+            let addresses = found.await?.into_iter().filter_map(|ip| with_ip(&address, ip));
             for address in addresses.take(ADDRESSES_PER_NAME_MAX) {
-                let dialled = direct.lock().dial(address, options);
-                let connected = match dialled {
+                let dialed = direct.lock().dial(address, options);
+                let connected = match dialed {
                     Ok(connecting) => connecting.await,
                     Err(TransportError::Other(error)) => Err(error),
                     Err(unsupported) => Err(io::Error::other(unsupported.to_string())),
@@ -75,12 +77,12 @@ impl<O: Send + 'static> Transport for Named<O> {
     }
 }
 
-fn look_up(name: String) -> Lookup {
-    // The port is of no matter here.
+fn resolve(name: String) -> Lookup {
+    // The port is required by the API but not used.
     Box::pin(async move { Ok(tokio::net::lookup_host((name, 0)).await?.map(|address| address.ip()).collect()) })
 }
 
-/// The name that an address begins with.
+/// Returns the DNS name at the start of an address, if there is one.
 fn name_of(address: &Multiaddr) -> Option<String> {
     match address.iter().next()? {
         Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
@@ -88,8 +90,8 @@ fn name_of(address: &Multiaddr) -> Option<String> {
     }
 }
 
-/// The address with one of the name's in its place, if the name may have it.
-fn at(address: &Multiaddr, ip: IpAddr) -> Option<Multiaddr> {
+/// Replaces the DNS name with a resolved IP address. Returns `None` if the address family does not match.
+fn with_ip(address: &Multiaddr, ip: IpAddr) -> Option<Multiaddr> {
     match (address.iter().next()?, ip) {
         (Protocol::Dns4(_), IpAddr::V6(_)) | (Protocol::Dns6(_), IpAddr::V4(_)) => None,
         _ => address.replace(0, |_| Some(ip.into())),
@@ -103,16 +105,16 @@ mod tests {
     use std::sync::atomic::{AtomicU8, Ordering};
 
     #[tokio::test]
-    async fn a_name_is_looked_up_at_every_dial() {
+    async fn resolves_name_on_every_dial() {
         static LOOKUPS: AtomicU8 = AtomicU8::new(1);
         let lookup = |name: String| -> Lookup {
             assert_eq!(name, "peer.example");
             let last = LOOKUPS.fetch_add(1, Ordering::Relaxed);
             Box::pin(async move { Ok(vec![IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1]), IpAddr::from([192, 0, 2, last])]) })
         };
-        // Refuses every address, and says which.
+        // The dummy transport rejects every address and includes it in the error.
         let direct = Arc::new(Mutex::new(DummyTransport::<()>::new().boxed()));
-        let mut named = Named { direct, lookup };
+        let mut named = DnsTransport { direct, lookup };
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         for last in 1..4 {
             let address = "/dns4/peer.example/tcp/30303".parse().unwrap();
@@ -122,8 +124,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_systems_own_names_are_known() {
-        let found = look_up("localhost".into()).await.unwrap();
+    async fn system_resolver_resolves_localhost() {
+        let found = resolve("localhost".into()).await.unwrap();
         assert!(!found.is_empty() && found.iter().all(IpAddr::is_loopback), "{found:?}");
     }
 }

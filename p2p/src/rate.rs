@@ -1,21 +1,21 @@
-//! Token buckets: how often something may happen.
+//! A token bucket rate limiter.
 use std::time::{Duration, Instant};
 
-/// Lets `burst` through at once and `per_minute` on average.
+/// A token bucket that allows `burst` events at once and `per_minute` on average.
 #[derive(Debug, Clone)]
-pub(crate) struct Rate {
+pub(crate) struct RateLimiter {
     per_minute: u32,
     burst: u32,
     tokens: f64,
     last: Instant,
 }
 
-impl Rate {
+impl RateLimiter {
     pub(crate) fn new(per_minute: u32, burst: u32, now: Instant) -> Self {
         Self { per_minute, burst, tokens: f64::from(burst), last: now }
     }
 
-    /// Whether one more may happen at `now`.
+    /// Takes a token if one is available at `now`, and returns whether it did.
     pub(crate) fn admit(&mut self, now: Instant) -> bool {
         let passed = now.saturating_duration_since(self.last);
         self.last = self.last.max(now);
@@ -34,16 +34,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_burst_passes_and_one_more_does_not() {
+    fn allows_burst_and_no_more() {
         let now = Instant::now();
-        let mut rate = Rate::new(60, 3, now);
+        let mut rate = RateLimiter::new(60, 3, now);
         assert_eq!([(); 4].map(|()| rate.admit(now)), [true, true, true, false]);
     }
 
     #[test]
-    fn tokens_come_back_with_time_and_never_exceed_the_burst() {
+    fn refills_over_time_up_to_burst() {
         let now = Instant::now();
-        let mut rate = Rate::new(60, 2, now);
+        let mut rate = RateLimiter::new(60, 2, now);
         assert!(rate.admit(now) && rate.admit(now));
         let later = now + Duration::from_millis(1_001);
         assert!(rate.admit(later) && !rate.admit(later));

@@ -1,13 +1,13 @@
-//! Requests: protocols, their sizes and rates, and the frame on their streams.
+//! The request-response protocols, with their limits and framing.
 //!
 //! ```text
-//! offset  bytes  frame; one request and one response a stream
-//!      0      4  length n of the content, big-endian
+//! offset  bytes  frame; each stream carries one request and one response
+//!      0      4  content length n, big-endian
 //!      4      n  content
 //! ```
 //!
-//! A longer length than the protocol allows ends the stream before anything is read into memory, and content is read in
-//! steps, so that a peer that promises much and sends nothing costs nothing.
+//! A length above the protocol's limit closes the stream before any content is read. The buffer grows only as data
+//! arrives, so a peer cannot force a large allocation by declaring a length.
 use crate::limits;
 use bytes::Bytes;
 use libp2p::{
@@ -17,24 +17,24 @@ use libp2p::{
 };
 use std::{io, time::Duration};
 
-/// Bytes of the length in front of a content.
+/// The size of the length prefix, in bytes.
 const LENGTH_BYTES: usize = 4;
-/// Content is read in steps of at most this.
+/// The maximum initial capacity of the read buffer, in bytes.
 const READ_STEP_BYTES: usize = 64 * 1024;
 
-/// What a consumer may ask of a peer, and be asked.
+/// A request-response protocol whose content the consumer handles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Protocol {
     /// Blocks with their certificates.
     Sync,
-    /// Contents by hash.
+    /// Blobs, looked up by hash.
     Content,
-    /// Pieces of snapshots of the state.
+    /// Pieces of state snapshots.
     Snapshot,
 }
 
 impl Protocol {
-    /// Its name in logs and metrics.
+    /// Returns the name used in logs and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Sync => "sync",
@@ -43,12 +43,12 @@ impl Protocol {
         }
     }
 
-    /// Largest request, bytes.
+    /// Returns the maximum request size, in bytes.
     pub const fn request_bytes_max(self) -> usize {
         self.wire().request_bytes_max
     }
 
-    /// Largest answer, bytes.
+    /// Returns the maximum response size, in bytes.
     pub const fn response_bytes_max(self) -> usize {
         self.wire().response_bytes_max
     }
@@ -62,19 +62,19 @@ impl Protocol {
     }
 }
 
-/// One protocol on the wire.
+/// The ID and limits of a request-response protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct WireProtocol {
     pub(crate) name: &'static str,
     id: &'static str,
     pub(crate) request_bytes_max: usize,
     pub(crate) response_bytes_max: usize,
-    /// Requests that one peer may send in a minute, on average, and at once.
+    /// The sustained rate and the burst size of requests from one peer.
     pub(crate) per_minute_max: u32,
     pub(crate) burst_max: u32,
 }
 
-/// The handshake, and news of the head.
+/// The protocol for the handshake and for head announcements.
 pub(crate) const STATUS: WireProtocol = WireProtocol {
     name: "status",
     id: "/pervade/status/1",
@@ -83,7 +83,7 @@ pub(crate) const STATUS: WireProtocol = WireProtocol {
     per_minute_max: 120,
     burst_max: 20,
 };
-/// Addresses of other peers.
+/// The peer exchange protocol.
 pub(crate) const PEERS: WireProtocol = WireProtocol {
     name: "peers",
     id: "/pervade/peers/1",
@@ -117,10 +117,10 @@ pub(crate) const SNAPSHOT: WireProtocol = WireProtocol {
     burst_max: 200,
 };
 
-/// libp2p's behaviour for one protocol.
+/// The libp2p behavior of one request-response protocol.
 pub(crate) type Requests = request_response::Behaviour<Codec>;
 
-pub(crate) fn behaviour(protocol: WireProtocol, timeout: Duration) -> Requests {
+pub(crate) fn new_behavior(protocol: WireProtocol, timeout: Duration) -> Requests {
     let config = request_response::Config::default()
         .with_request_timeout(timeout)
         .with_max_concurrent_streams(limits::REQUESTS_PER_PEER_MAX.saturating_mul(2));
@@ -128,13 +128,14 @@ pub(crate) fn behaviour(protocol: WireProtocol, timeout: Duration) -> Requests {
     request_response::Behaviour::with_codec(Codec(protocol), protocols, config)
 }
 
-/// Reads and writes the frames of one protocol.
+/// The frame codec of one protocol.
 #[derive(Debug, Clone)]
 pub(crate) struct Codec(WireProtocol);
 
 impl request_response::Codec for Codec {
     type Protocol = StreamProtocol;
-    /// `None` if what came is no frame: an error instead would be kept from the behaviour's user, and cost its sender nothing.
+    /// `None` represents a malformed frame. libp2p would not report a read error to the driver, so the sender would
+    /// escape its penalty.
     type Request = Option<Bytes>;
     type Response = Bytes;
 
@@ -179,7 +180,7 @@ where
     io.read_exact(&mut length).await?;
     let length = usize::try_from(u32::from_be_bytes(length)).map_err(io::Error::other)?;
     if length > bytes_max {
-        let problem = format!("a frame of {length} bytes; at most {bytes_max}");
+        let problem = format!("frame of {length} bytes exceeds the limit of {bytes_max}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
     }
     let mut content = Vec::with_capacity(length.min(READ_STEP_BYTES));
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_has_its_golden_bytes() {
+    fn frame_matches_golden_bytes() {
         let mut written = Cursor::new(Vec::new());
         libp2p::futures::executor::block_on(write_frame(&mut written, b"block")).unwrap();
         assert_eq!(written.get_ref()[..], [0, 0, 0, 5, b'b', b'l', b'o', b'c', b'k']);
@@ -218,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_read_at_the_limit_and_refused_one_past_it() {
+    fn enforces_frame_size_limit() {
         let frame = [&[0, 0, 1, 0][..], &[7; 256]].concat();
         assert_eq!(read(&frame, 256).unwrap().len(), 256);
         assert_eq!(read(&frame, 255).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 
     #[test]
-    fn a_cut_frame_is_an_error() {
+    fn rejects_truncated_frame() {
         let frame = [0, 0, 0, 3, 1, 2, 3];
         for length in 0..frame.len() {
             assert_eq!(read(&frame[..length], 3).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_of_four_gigabytes_reserves_nothing() {
+    fn huge_declared_length_does_not_allocate() {
         assert_eq!(read(&[0xff; 8], usize::MAX).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -1,60 +1,60 @@
-//! What peers tell each other about their chain, at the handshake and whenever their head moves.
+//! The status message, which peers exchange in the handshake and whenever their head changes.
 //!
 //! ```text
 //! offset  bytes  status, version 1, integers big-endian
 //!      0      1  version, 1
-//!      1      8  chain id
-//!      9     32  hash of the genesis block
-//!     41      4  fork hash (EIP-2124: CRC-32 over genesis hash and passed forks)
-//!     45      8  next fork, block number or Unix time; 0 if none is known
-//!     53      8  number of the head
-//!     61     32  hash of the head
-//!     93      8  Unix time of the head, seconds
+//!      1      8  chain ID
+//!      9     32  genesis hash
+//!     41      4  fork hash (EIP-2124: CRC-32 of the genesis hash and past forks)
+//!     45      8  next fork, as a block number or Unix time; 0 if none is known
+//!     53      8  head number
+//!     61     32  head hash
+//!     93      8  head timestamp, Unix seconds
 //!    101      8  number of the oldest block that the peer can serve with its certificate
-//!    109      n  of later versions; ignored
+//!    109      n  fields of later versions; ignored
 //!
-//! offset  bytes  answer
-//!      0      1  0: welcome; 1: other chain id; 2: other genesis; 3: other forks
-//!      1      n  status of the answering peer
+//! offset  bytes  response
+//!      0      1  0: accepted; 1: chain ID mismatch; 2: genesis mismatch; 3: fork mismatch
+//!      1      n  status of the responding peer
 //! ```
 use crate::limits;
 use alloy_eips::eip2124::{ForkHash, ForkId};
 use alloy_primitives::B256;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// Version of the status message.
+/// The version of the status message.
 pub const STATUS_VERSION: u8 = 1;
-/// Bytes of a status of version 1.
+/// The size of a version 1 status message, in bytes.
 pub const STATUS_BYTES: usize = 109;
 
-/// A node's newest block, and what it can serve.
+/// A node's latest block and the range of blocks that it can serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Head {
-    /// Number of the newest decided block.
+pub struct PeerHead {
+    /// The number of the latest decided block.
     pub number: u64,
-    /// Its hash.
+    /// The hash of that block.
     pub hash: B256,
-    /// Its time, Unix seconds.
+    /// The timestamp of that block, in Unix seconds.
     pub timestamp: u64,
-    /// Number of the oldest block that the node can serve with its certificate.
+    /// The number of the oldest block that the node can serve with its certificate.
     pub earliest: u64,
 }
 
-/// What a node says of itself. A claim: nothing in it is proved.
+/// The chain and head that a node reports. None of it is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Status {
-    /// Chain id.
+    /// The chain ID.
     pub chain_id: u64,
-    /// Hash of the genesis block.
+    /// The hash of the genesis block.
     pub genesis_hash: B256,
-    /// The forks it has passed and the next one (EIP-2124).
+    /// The EIP-2124 fork ID.
     pub fork_id: ForkId,
-    /// Its newest block.
-    pub head: Head,
+    /// The node's latest block.
+    pub head: PeerHead,
 }
 
 impl Status {
-    /// The bytes of the drawing above.
+    /// Encodes the status.
     pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(STATUS_BYTES);
         self.encode_to(&mut bytes);
@@ -73,7 +73,7 @@ impl Status {
         bytes.put_u64(self.head.earliest);
     }
 
-    /// Reads the bytes of the drawing above; `None` if they are not such.
+    /// Decodes a status, or returns `None` if it is malformed.
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         if bytes.len() < STATUS_BYTES || bytes.len() > limits::STATUS_BYTES_MAX || bytes.get_u8() < STATUS_VERSION {
             return None;
@@ -90,45 +90,47 @@ impl Status {
         let fork_id = ForkId { hash: ForkHash(fork_hash), next: bytes.get_u64() };
         let number = bytes.get_u64();
         let head_hash = hash(&mut bytes);
-        let head = Head { number, hash: head_hash, timestamp: bytes.get_u64(), earliest: bytes.get_u64() };
+        let head = PeerHead { number, hash: head_hash, timestamp: bytes.get_u64(), earliest: bytes.get_u64() };
         Some(Self { chain_id, genesis_hash, fork_id, head })
     }
 }
 
-/// How a node answers another's status.
+/// The result of checking a peer's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Welcome {
-    Welcome,
-    OtherChainId,
-    OtherGenesis,
-    OtherForks,
+pub(crate) enum HandshakeResult {
+    Accepted,
+    ChainIdMismatch,
+    GenesisMismatch,
+    ForkMismatch,
 }
 
-impl Welcome {
-    const ALL: [Self; 4] = [Self::Welcome, Self::OtherChainId, Self::OtherGenesis, Self::OtherForks];
+impl HandshakeResult {
+    const ALL: [Self; 4] = [Self::Accepted, Self::ChainIdMismatch, Self::GenesisMismatch, Self::ForkMismatch];
 
-    /// For logs.
+    /// Returns a description for logs.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
-            Self::Welcome => "welcome",
-            Self::OtherChainId => "another chain id",
-            Self::OtherGenesis => "another genesis block",
-            Self::OtherForks => "another fork schedule: one of the two needs an upgrade or another genesis file",
+            Self::Accepted => "accepted",
+            Self::ChainIdMismatch => "chain ID mismatch",
+            Self::GenesisMismatch => "genesis hash mismatch",
+            Self::ForkMismatch => {
+                "fork schedule mismatch; one of the nodes needs an upgrade or a different genesis file"
+            }
         }
     }
 }
 
-/// An answer to a status.
+/// The response to a status message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Answer {
-    pub(crate) welcome: Welcome,
+pub(crate) struct StatusResponse {
+    pub(crate) result: HandshakeResult,
     pub(crate) status: Status,
 }
 
-impl Answer {
+impl StatusResponse {
     pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(STATUS_BYTES.saturating_add(1));
-        let code = Welcome::ALL.iter().position(|welcome| *welcome == self.welcome).unwrap_or_default();
+        let code = HandshakeResult::ALL.iter().position(|result| *result == self.result).unwrap_or_default();
         bytes.put_u8(u8::try_from(code).unwrap_or_default());
         self.status.encode_to(&mut bytes);
         bytes.freeze()
@@ -136,7 +138,7 @@ impl Answer {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (code, status) = bytes.split_first()?;
-        Some(Self { welcome: *Welcome::ALL.get(usize::from(*code))?, status: Status::decode(status)? })
+        Some(Self { result: *HandshakeResult::ALL.get(usize::from(*code))?, status: Status::decode(status)? })
     }
 }
 
@@ -150,12 +152,12 @@ mod tests {
             chain_id: 0x0102,
             genesis_hash: B256::repeat_byte(0xaa),
             fork_id: ForkId { hash: ForkHash([0xde, 0xad, 0xbe, 0xef]), next: 9 },
-            head: Head { number: 7, hash: B256::repeat_byte(0xbb), timestamp: 1_700_000_000, earliest: 3 },
+            head: PeerHead { number: 7, hash: B256::repeat_byte(0xbb), timestamp: 1_700_000_000, earliest: 3 },
         }
     }
 
     #[test]
-    fn the_status_has_its_golden_bytes() {
+    fn status_matches_golden_bytes() {
         let golden = hex!(
             "01" "0000000000000102"
             "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
@@ -169,20 +171,20 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_its_code_and_the_status() {
-        for (code, welcome) in Welcome::ALL.into_iter().enumerate() {
-            let bytes = Answer { welcome, status: status() }.encode();
+    fn response_is_code_followed_by_status() {
+        for (code, result) in HandshakeResult::ALL.into_iter().enumerate() {
+            let bytes = StatusResponse { result, status: status() }.encode();
             assert_eq!(usize::from(bytes[0]), code);
             assert_eq!(bytes[1..], status().encode());
-            assert_eq!(Answer::decode(&bytes), Some(Answer { welcome, status: status() }));
+            assert_eq!(StatusResponse::decode(&bytes), Some(StatusResponse { result, status: status() }));
         }
-        let mut bytes = Answer { welcome: Welcome::Welcome, status: status() }.encode().to_vec();
+        let mut bytes = StatusResponse { result: HandshakeResult::Accepted, status: status() }.encode().to_vec();
         bytes[0] = 4;
-        assert_eq!(Answer::decode(&bytes), None);
+        assert_eq!(StatusResponse::decode(&bytes), None);
     }
 
     #[test]
-    fn a_short_status_is_refused_and_a_longer_one_of_a_later_version_is_read() {
+    fn rejects_short_status_and_accepts_longer_future_version() {
         let bytes = status().encode();
         for length in 0..bytes.len() {
             assert_eq!(Status::decode(&bytes[..length]), None, "{length} bytes");

@@ -1,8 +1,8 @@
-//! What one peer may send in a second, on all its streams together.
+//! Limits the inbound bandwidth of each peer, across all of its streams.
 //!
-//! Sits between multiplexer and protocols: when a peer's allowance is used up, reading from its streams pauses. Flow
-//! control then holds the peer back, so that what it has not sent yet waits in its own memory, and a flood of anything,
-//! gossip control messages included, costs a bounded part of a core.
+//! The throttle sits between the multiplexer and the protocols, and pauses reads when a peer has used up its allowance.
+//! Flow control then applies backpressure to the peer. This bounds the memory and CPU time that any flood can consume,
+//! including a flood of gossip control messages.
 use crate::limits;
 use libp2p::{
     PeerId,
@@ -20,13 +20,13 @@ use std::{
 };
 use tokio::time::Sleep;
 
-/// Shortest pause: shorter ones cost more than they give.
+/// The minimum pause. Shorter sleeps are not worth their overhead.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// A connection that is closed gets so much time for what is not sent yet. TCP would wait a quarter of an hour for a peer that has
-/// lost its power, and it could not come back meanwhile.
-const CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
+/// The time allowed for flushing a closing connection. Without it, TCP would wait about 15 minutes for a peer that lost
+/// power, and that peer could not reconnect in the meantime.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Allowances of all peers. Cheap to clone.
+/// The bandwidth allowances of all peers. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Throttle(Arc<Mutex<Allowances>>);
 
@@ -37,7 +37,7 @@ struct Allowances {
 }
 
 impl Throttle {
-    /// The peers that may send more, all others less.
+    /// Sets the peers that get the higher limit. All others get the lower one.
     pub(crate) fn set_fast(&self, fast: BTreeSet<PeerId>) {
         let mut allowances = self.0.lock();
         for (peer, allowance) in &allowances.peers {
@@ -48,7 +48,7 @@ impl Throttle {
         allowances.fast = fast;
     }
 
-    /// Holds a peer's connection to its allowance, which its other connections share.
+    /// Applies a peer's allowance to a connection. All connections of a peer share one allowance.
     pub(crate) fn wrap(&self, peer: PeerId, muxer: StreamMuxerBox) -> StreamMuxerBox {
         let mut allowances = self.0.lock();
         allowances.peers.retain(|_, allowance| allowance.strong_count() > 0);
@@ -64,10 +64,10 @@ impl Throttle {
 }
 
 fn per_second(fast: bool) -> u64 {
-    if fast { limits::TRUSTED_BYTES_PER_SECOND_MAX } else { limits::STRANGER_BYTES_PER_SECOND_MAX }
+    if fast { limits::TRUSTED_BYTES_PER_SECOND_MAX } else { limits::UNTRUSTED_BYTES_PER_SECOND_MAX }
 }
 
-/// Bytes that may be read now: a second's worth at most, below zero after a large read.
+/// A token bucket of bytes. It holds at most one second's worth, and can go negative after a large read.
 #[derive(Debug)]
 struct Allowance {
     per_second: u64,
@@ -80,7 +80,7 @@ impl Allowance {
         Self { per_second, bytes: per_second as f64, last: now }
     }
 
-    /// How long to wait before reading; `None`: not at all.
+    /// Returns the time to wait before reading, or `None` if reading may proceed.
     fn pause(&mut self, now: Instant) -> Option<Duration> {
         let rate = self.per_second as f64;
         self.bytes = (self.bytes + now.saturating_duration_since(self.last).as_secs_f64() * rate).min(rate);
@@ -96,7 +96,7 @@ impl Allowance {
 struct Throttled {
     muxer: StreamMuxerBox,
     allowance: Arc<Mutex<Allowance>>,
-    /// Rings when a connection that is being closed has had its time.
+    /// The deadline for closing the connection.
     closing: Option<Pin<Box<Sleep>>>,
 }
 
@@ -121,7 +121,7 @@ impl StreamMuxer for Throttled {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let time = self.closing.get_or_insert_with(|| Box::pin(tokio::time::sleep(CLOSE_TIME_MAX)));
+        let time = self.closing.get_or_insert_with(|| Box::pin(tokio::time::sleep(CLOSE_TIMEOUT)));
         if time.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
@@ -133,7 +133,7 @@ impl StreamMuxer for Throttled {
     }
 }
 
-/// A stream that is read no faster than its peer's allowance.
+/// A stream whose reads are limited by its peer's allowance.
 struct ThrottledStream {
     stream: SubstreamBox,
     allowance: Arc<Mutex<Allowance>>,
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_is_read_at_once_and_what_follows_waits_its_time() {
+    fn allows_one_second_burst_then_pauses() {
         let now = Instant::now();
         let mut allowance = Allowance::new(1_000, now);
         allowance.take(999);
@@ -194,17 +194,17 @@ mod tests {
         let later = now + Duration::from_secs(3_600);
         assert_eq!(allowance.pause(later), None);
         allowance.take(1_001);
-        assert!(allowance.pause(later).is_some(), "idle time gives a second, not an hour");
+        assert!(allowance.pause(later).is_some(), "idle time should accumulate at most one second of allowance");
     }
 
     #[test]
-    fn a_validator_that_is_recognised_later_reads_faster_at_once() {
+    fn limit_change_applies_to_existing_connection() {
         let (throttle, peer) = (Throttle::default(), PeerId::random());
         let allowance = Arc::new(Mutex::new(Allowance::new(per_second(false), Instant::now())));
         throttle.0.lock().peers.insert(peer, Arc::downgrade(&allowance));
         throttle.set_fast(BTreeSet::from([peer]));
         assert_eq!(allowance.lock().per_second, limits::TRUSTED_BYTES_PER_SECOND_MAX);
         throttle.set_fast(BTreeSet::new());
-        assert_eq!(allowance.lock().per_second, limits::STRANGER_BYTES_PER_SECOND_MAX);
+        assert_eq!(allowance.lock().per_second, limits::UNTRUSTED_BYTES_PER_SECOND_MAX);
     }
 }

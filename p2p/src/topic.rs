@@ -1,27 +1,27 @@
-//! What is gossiped: topics, their sizes, and the frame around a message.
+//! Gossip topics, their size limits, and the framing of gossip messages.
 //!
 //! ```text
 //! offset  bytes  gossip frame
 //!      0      1  version, 1
-//!      1      1  repeat: 0 at first; one more each time its sender gossips the same content again
+//!      1      1  repeat counter: starts at 0, and increases each time the sender rebroadcasts the content
 //!      2      n  content
 //! ```
 //!
-//! A message's id is the first 20 bytes of `blake3(topic name || 0x00 || frame)`: equal contents are one message, whoever
-//! sends them, and travel once. The repeat byte is how a vote can be said again on purpose.
+//! The message ID is the first 20 bytes of `blake3(topic name || 0x00 || frame)`, so identical frames are deduplicated
+//! regardless of their sender. The repeat counter lets a deliberate rebroadcast bypass deduplication.
 use crate::limits;
 use alloy_primitives::B256;
 use bytes::{BufMut, Bytes, BytesMut};
 use libp2p::gossipsub::{IdentTopic, MessageId, TopicHash};
 
-/// Version of the gossip frame.
+/// The version of the gossip frame format.
 pub const GOSSIP_VERSION: u8 = 1;
-/// Version and repeat.
+/// The size of the version and the repeat counter, in bytes.
 const FRAME_HEADER_BYTES: usize = 2;
-/// Bytes of a message id.
+/// The size of a message ID, in bytes.
 const MESSAGE_ID_BYTES: usize = 20;
 
-/// What a gossiped message is about.
+/// A gossip topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Topic {
     /// Proposals and votes.
@@ -30,15 +30,15 @@ pub enum Topic {
     BlockParts,
     /// Batches of transactions.
     Transactions,
-    /// Gateways' signatures under observations.
+    /// Signed gateway responses.
     Gateway,
 }
 
 impl Topic {
-    /// All topics, the most urgent first.
+    /// All topics, in descending order of priority.
     pub const ALL: [Self; 4] = [Self::Consensus, Self::BlockParts, Self::Gateway, Self::Transactions];
 
-    /// Its name in logs, metrics and on the wire.
+    /// Returns the name used in logs, in metrics and on the wire.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Consensus => "consensus",
@@ -48,7 +48,7 @@ impl Topic {
         }
     }
 
-    /// Largest content of a message, bytes.
+    /// Returns the maximum content size, in bytes.
     pub const fn bytes_max(self) -> usize {
         match self {
             Self::Consensus => limits::CONSENSUS_MESSAGE_BYTES_MAX,
@@ -58,24 +58,24 @@ impl Topic {
         }
     }
 
-    /// Whether it goes before transactions in every queue.
+    /// Returns whether this topic has priority over transactions.
     pub(crate) const fn is_urgent(self) -> bool {
         !matches!(self, Self::Transactions)
     }
 }
 
-/// The consumer's judgement of a gossiped message.
+/// The consumer's validation result for a gossip message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Valid and new: it is forwarded.
+    /// The message is valid and new, and is forwarded.
     Accept,
-    /// Not forwarded, nobody's fault: old, known, or not to be judged now.
+    /// The message is stale, a duplicate or cannot be validated now. It is dropped without a penalty.
     Ignore,
-    /// Invalid, and its sender could have known: not forwarded, and its sender's score falls.
+    /// The message is invalid in a way that its sender could have detected. It is dropped and the sender is penalized.
     Reject,
 }
 
-/// The topics of one chain: `/pervade/<genesis hash>/<topic>/1`. Peers of other chains share none of them.
+/// The topics of one chain, named `/pervade/<genesis hash>/<topic>/1`. Different chains share no topics.
 #[derive(Debug, Clone)]
 pub(crate) struct Topics([(Topic, IdentTopic, TopicHash); 4]);
 
@@ -101,7 +101,7 @@ impl Topics {
     }
 }
 
-/// The frame around `content`.
+/// Wraps `content` in a gossip frame.
 pub(crate) fn frame(repeat: u8, content: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(FRAME_HEADER_BYTES.saturating_add(content.len()));
     frame.put_u8(GOSSIP_VERSION);
@@ -110,7 +110,7 @@ pub(crate) fn frame(repeat: u8, content: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// The content of a frame, without copying; `None` if the version is not known or the size not allowed.
+/// Returns the content of a frame without copying it, or `None` if the version is unknown or the size is invalid.
 pub(crate) fn content(topic: Topic, frame: Bytes) -> Option<Bytes> {
     let version = *frame.first()?;
     if version != GOSSIP_VERSION || frame.len() < FRAME_HEADER_BYTES {
@@ -120,7 +120,7 @@ pub(crate) fn content(topic: Topic, frame: Bytes) -> Option<Bytes> {
     (content.len() <= topic.bytes_max()).then_some(content)
 }
 
-/// The id of a message: see the drawing above.
+/// Computes the message ID, as described in the module documentation.
 pub(crate) fn message_id(topic: &TopicHash, frame: &[u8]) -> MessageId {
     let mut hasher = blake3::Hasher::new();
     hasher.update(topic.as_str().as_bytes()).update(&[0]).update(frame);
@@ -137,21 +137,21 @@ mod tests {
     const GENESIS: B256 = b256!("d4e56740f876aef8c010b86a40d5f56745a118d0906a34e69aec8c0db1cb8fa3");
 
     #[test]
-    fn the_frame_has_its_golden_bytes() {
+    fn frame_matches_golden_bytes() {
         assert_eq!(frame(7, b"vote")[..], [1, 7, b'v', b'o', b't', b'e']);
         assert_eq!(content(Topic::Consensus, frame(7, b"vote")).unwrap()[..], *b"vote");
         assert_eq!(content(Topic::Consensus, frame(0, b"")).unwrap()[..], *b"");
     }
 
     #[test]
-    fn a_frame_that_is_short_or_of_another_version_has_no_content() {
+    fn rejects_short_frame_and_unknown_version() {
         for bytes in [&[][..], &[1], &[0, 0, 1], &[2, 0, 1]] {
             assert_eq!(content(Topic::Consensus, Bytes::copy_from_slice(bytes)), None);
         }
     }
 
     #[test]
-    fn content_is_taken_at_the_limit_and_refused_one_past_it() {
+    fn enforces_content_size_limit() {
         for topic in Topic::ALL {
             assert!(content(topic, frame(0, &vec![0; topic.bytes_max()])).is_some());
             assert!(content(topic, frame(0, &vec![0; topic.bytes_max() + 1])).is_none());
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_name_the_chain() {
+    fn topic_names_include_genesis_hash() {
         let topics = Topics::new(GENESIS);
         let consensus = topics.hash(Topic::Consensus).unwrap();
         assert_eq!(
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_depends_on_topic_repeat_and_content_alone() {
+    fn message_id_depends_only_on_topic_repeat_and_content() {
         let topics = Topics::new(GENESIS);
         let (a, b) = (topics.hash(Topic::Consensus).unwrap(), topics.hash(Topic::Gateway).unwrap());
         let id = message_id(a, &frame(0, b"vote"));

@@ -1,5 +1,5 @@
-//! TCP with noise and yamux, QUIC, and names: how bytes get from peer to peer.
-use crate::{NetworkConfig, NetworkError, limits, names::Named, throttle::Throttle};
+//! The transport stack: TCP with Noise and Yamux, QUIC, DNS resolution and throttling.
+use crate::{NetworkConfig, NetworkError, limits, names::DnsTransport, throttle::Throttle};
 use libp2p::{
     PeerId, Transport as _,
     core::{
@@ -11,16 +11,18 @@ use libp2p::{
     noise, quic, tcp, yamux,
 };
 
-/// What a swarm needs of a transport.
+/// An authenticated, multiplexed transport.
 pub(crate) type Transport = Boxed<(PeerId, StreamMuxerBox)>;
 
+/// Builds the transport stack.
+///
 /// # Errors
-/// [`NetworkError::Transport`].
+/// Returns [`NetworkError::Transport`] if Noise cannot be configured.
 pub(crate) fn transport(config: &NetworkConfig, key: &Keypair, throttle: Throttle) -> Result<Transport, NetworkError> {
-    Ok(Named::new(direct(config, key)?).map(move |(peer, muxer), _| (peer, throttle.wrap(peer, muxer))).boxed())
+    Ok(DnsTransport::new(direct(config, key)?).map(move |(peer, muxer), _| (peer, throttle.wrap(peer, muxer))).boxed())
 }
 
-/// TCP and QUIC to addresses.
+/// Builds the TCP and QUIC transports for IP addresses.
 fn direct(config: &NetworkConfig, key: &Keypair) -> Result<Transport, NetworkError> {
     let failed = |error: noise::Error| NetworkError::Transport { what: "noise", problem: error.to_string() };
     let mut yamux = yamux::Config::default();

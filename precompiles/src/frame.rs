@@ -1,42 +1,43 @@
-//! [`Frame`]: one call of a precompile, with everything its functions need.
+//! [`Frame`]: the execution context of one precompile call.
 use super::{PrecompileError, PrecompileHost, prices};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
 use pervade_chainspec::PervadeConfig;
+use pervade_contracts::IPrecompile;
 
-/// What a precompile is asked, and the block that it is asked in.
+/// The arguments of a precompile call and the block in which it executes.
 #[derive(Debug, Clone, Copy)]
 pub struct PrecompileCall<'a> {
-    /// The chain's settings.
+    /// The chain's configuration.
     pub chain: &'a PervadeConfig,
-    /// EIP-155 chain id.
+    /// The EIP-155 chain ID.
     pub chain_id: u64,
-    /// Address of the precompile.
+    /// The address of the precompile.
     pub address: Address,
     /// `msg.sender`.
     pub caller: Address,
     /// `tx.origin`.
     pub origin: Address,
-    /// `msg.value`, wei.
+    /// `msg.value` in wei.
     pub value: U256,
-    /// Calldata.
+    /// The calldata.
     pub input: &'a [u8],
-    /// Nothing may be written.
+    /// Whether the call is static and therefore must not write.
     pub is_static: bool,
-    /// The precompile is the callee, not only its code (neither DELEGATECALL nor CALLCODE).
+    /// Whether the precompile is the callee. This is false for DELEGATECALL and CALLCODE.
     pub is_direct: bool,
-    /// Number of the block.
+    /// The block number.
     pub block_number: u64,
-    /// Unix seconds of the block.
+    /// The block timestamp in Unix seconds.
     pub block_timestamp: u64,
-    /// Base fee of the block, wei per gas.
+    /// The block's base fee in wei per gas.
     pub base_fee: u64,
-    /// Who gets the block's fees.
+    /// The account that receives the block's fees.
     pub beneficiary: Address,
 }
 
 impl<'a> PrecompileCall<'a> {
-    /// A call from nobody in block 0.
+    /// Creates a direct call from the zero address in block 0.
     pub fn new(chain: &'a PervadeConfig, address: Address, input: &'a [u8]) -> Self {
         Self {
             chain,
@@ -56,55 +57,57 @@ impl<'a> PrecompileCall<'a> {
     }
 }
 
-/// What a function does to the state.
+/// The state mutability of a precompile function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// `view` and `pure`: may be called in any way, without value.
+    /// A `view` or `pure` function. It accepts any kind of call, but no value.
     View,
-    /// Writes; only by a plain CALL, without value.
+    /// A function that writes. It accepts only CALL, and no value.
     Write,
-    /// Writes and takes value; only by a plain CALL.
+    /// A function that writes and accepts value. It accepts only CALL.
     Payable,
 }
 
-/// One call of a precompile: what was asked, and the host that prices and does the work.
+/// One precompile call, together with the host that provides its gas and state.
 pub struct Frame<'a> {
     call: PrecompileCall<'a>,
     host: &'a mut dyn PrecompileHost,
 }
 
 impl<'a> Frame<'a> {
-    /// A call on a host.
+    /// Creates a frame that executes `call` on `host`.
     pub fn new(call: PrecompileCall<'a>, host: &'a mut dyn PrecompileHost) -> Self {
         Self { call, host }
     }
 
-    /// What was asked.
+    /// Returns the call's arguments and block context.
     pub const fn call(&self) -> &PrecompileCall<'a> {
         &self.call
     }
 
-    /// The function asked for. Charges the call, whatever comes of it.
+    /// Charges the base price of a call and returns the function selector.
     ///
     /// # Errors
-    /// Fewer than four bytes of calldata; no gas for a call.
+    /// Returns an error if the gas does not cover the base price or the calldata is shorter than four bytes.
     pub fn selector(&mut self) -> Result<[u8; 4], PrecompileError> {
         self.charge(prices::CALL_GAS)?;
         let selector = self.call.input.first_chunk::<4>().copied();
-        selector.ok_or_else(|| PrecompileError::reason("calldata has no function selector"))
+        selector.ok_or_else(|| PrecompileError::custom(&IPrecompile::MissingSelector {}))
     }
 
-    /// The answer to a selector that the interface does not have.
+    /// Returns the revert for a selector that the interface does not declare.
     pub fn unknown_function(&self) -> PrecompileError {
-        let selector = self.call.input.get(..4).unwrap_or_default();
-        PrecompileError::reason(format!("unknown function 0x{}", alloy_primitives::hex::encode(selector)))
+        let selector = self.call.input.first_chunk::<4>().copied().unwrap_or_default();
+        PrecompileError::custom(&IPrecompile::UnknownFunction { selector: selector.into() })
     }
 
-    /// Runs one function of the interface: guards, decoding, the function, encoding; all charged.
+    /// Executes one ABI function: checks `access`, decodes the arguments, runs `body` and encodes its result.
+    ///
+    /// Decoding and encoding are charged per word.
     ///
     /// # Errors
-    /// A call that the function's [`Access`] forbids, malformed arguments, and whatever `body` gives.
-    pub fn answer<C: SolCall>(
+    /// Returns an error if `access` forbids the call, the arguments are malformed, or `body` fails.
+    pub fn dispatch<C: SolCall>(
         &mut self,
         access: Access,
         body: impl FnOnce(&mut Self, C) -> Result<C::Return, PrecompileError>,
@@ -112,81 +115,85 @@ impl<'a> Frame<'a> {
         self.guard(access)?;
         let arguments = self.call.input.get(4..).unwrap_or_default();
         self.charge_words(arguments.len(), prices::ABI_WORD_GAS)?;
-        let answer = body(self, decode::<C>(arguments)?)?;
-        let encoded = C::abi_encode_returns(&answer);
+        let output = body(self, decode::<C>(arguments)?)?;
+        let encoded = C::abi_encode_returns(&output);
         self.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
         Ok(encoded.into())
     }
 
     fn guard(&self, access: Access) -> Result<(), PrecompileError> {
         if access != Access::View && self.call.is_static {
-            return Err(PrecompileError::reason("a static call cannot write"));
+            return Err(PrecompileError::custom(&IPrecompile::WriteInStaticCall {}));
         }
         if access != Access::View && !self.call.is_direct {
-            return Err(PrecompileError::reason("DELEGATECALL and CALLCODE cannot write; use CALL"));
+            return Err(PrecompileError::custom(&IPrecompile::WriteInDelegateCall {}));
         }
         if access != Access::Payable && self.call.is_direct && !self.call.value.is_zero() {
-            return Err(PrecompileError::reason("the function takes no value"));
+            return Err(PrecompileError::custom(&IPrecompile::NotPayable {}));
         }
         Ok(())
     }
 
-    /// Charges gas for work that is about to be done.
+    /// Charges gas. Call this before doing the work that it pays for.
     pub fn charge(&mut self, gas: u64) -> Result<(), PrecompileError> {
         self.host.charge(gas)
     }
 
-    /// Gas that is left.
+    /// Returns the remaining gas.
     pub fn gas_left(&self) -> u64 {
         self.host.gas_left()
     }
 
-    /// Reads a slot of a precompile's account.
+    /// Reads a storage slot of a precompile's account.
     pub fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         self.host.load(account, slot)
     }
 
-    /// Writes a slot of a precompile's account.
+    /// Writes a storage slot of a precompile's account.
     pub fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError> {
         self.host.store(account, slot, value)
     }
 
-    /// Emits an event in a precompile's name.
+    /// Emits an event from a precompile's account.
     pub fn emit<E: SolEvent>(&mut self, account: Address, event: &E) -> Result<(), PrecompileError> {
         let data = event.encode_log_data();
         self.host.log(account, data.topics().to_vec(), data.data)
     }
 
-    /// An account's balance, wei.
+    /// Returns an account's balance in wei.
     pub fn balance(&mut self, account: Address) -> Result<U256, PrecompileError> {
         self.host.balance(account)
     }
 
-    /// Whether an account has code.
+    /// Returns whether an account has code.
     pub fn has_code(&mut self, account: Address) -> Result<bool, PrecompileError> {
         Ok(!self.host.code_hash(account)?.is_zero())
     }
 
-    /// Moves wei from a precompile's account to another account. No code runs.
+    /// Transfers wei from a precompile's account without running the recipient's code.
     pub fn transfer(&mut self, from: Address, to: Address, wei: U256) -> Result<(), PrecompileError> {
         self.host.transfer(from, to, wei)
     }
 
-    /// Bytes kept by [`Self::keep_content`]; `hash` must have been read from a slot.
+    /// Reads a blob that [`Self::keep_content`] stored. `hash` must have been read from a storage slot.
     pub fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {
         self.host.content(hash)
     }
 
-    /// Keeps bytes by their keccak-256. They stay if a slot of a precompile's account holds the hash when the
-    /// transaction ends.
+    /// Stores a blob and returns its keccak256 hash.
+    ///
+    /// The blob is persisted only if a storage slot of a precompile holds the hash when the transaction ends.
     pub fn keep_content(&mut self, content: impl Into<Bytes>) -> Result<B256, PrecompileError> {
         self.host.keep_content(content.into())
     }
 }
 
-/// Strict: what overlaps could make a short input describe gigabytes, and dirty bits have no meaning.
+/// Decodes arguments strictly. Overlapping offsets could expand a short input to gigabytes, and dirty padding has no
+/// defined meaning.
 pub(super) fn decode<C: SolCall>(arguments: &[u8]) -> Result<C, PrecompileError> {
     let config = AbiDecoderConfig::new().strict(true).validate_allow_trailing_bytes(true);
-    C::abi_decode_raw_with_config(arguments, config)
-        .map_err(|error| PrecompileError::reason(format!("malformed arguments of {}: {error}", C::SIGNATURE)))
+    C::abi_decode_raw_with_config(arguments, config).map_err(|error| {
+        let malformed = IPrecompile::MalformedArguments { selector: C::SELECTOR.into() };
+        PrecompileError::with_diagnostic(&malformed, format_args!("{}: {error}", C::SIGNATURE))
+    })
 }

@@ -1,28 +1,30 @@
-//! [`PrecompileHost`]: what a precompile may do to the world.
+//! [`PrecompileHost`]: the interface between a precompile and the EVM.
 use super::PrecompileError;
 use alloy_primitives::{Address, B256, Bytes, U256};
 
-/// Gas, storage, balances, logs and content, for whatever runs. Every method charges before it works.
+/// The gas, storage, balances, logs and blobs that a precompile can access. Every method charges its gas before it does
+/// any work.
 pub trait PrecompileHost {
-    /// Charges gas for work that is about to be done.
+    /// Charges gas. Call this before doing the work that it pays for.
     fn charge(&mut self, gas: u64) -> Result<(), PrecompileError>;
-    /// Gas that is left.
+    /// Returns the remaining gas.
     fn gas_left(&self) -> u64;
-    /// Reads a slot of a precompile's account, at SLOAD's price.
+    /// Reads a storage slot of a precompile's account, at the price of SLOAD.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;
-    /// Writes a slot of a precompile's account, at SSTORE's price and with its refund.
+    /// Writes a storage slot of a precompile's account, with the price and refund of SSTORE.
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError>;
-    /// Emits a log in a precompile's name, at the price of LOG.
+    /// Emits a log from a precompile's account, at the price of LOG.
     fn log(&mut self, account: Address, topics: Vec<B256>, data: Bytes) -> Result<(), PrecompileError>;
-    /// An account's balance, wei, at BALANCE's price.
+    /// Returns an account's balance in wei, at the price of BALANCE.
     fn balance(&mut self, account: Address) -> Result<U256, PrecompileError>;
-    /// Hash of an account's code, at EXTCODEHASH's price; zero if there is no code.
+    /// Returns an account's code hash, or zero if it has no code, at the price of EXTCODEHASH.
     fn code_hash(&mut self, account: Address) -> Result<B256, PrecompileError>;
-    /// Moves wei from a precompile's account, at the price of a CALL with value. No code runs.
+    /// Transfers wei from a precompile's account, at the price of a CALL with value. The recipient's code does not run.
     fn transfer(&mut self, from: Address, to: Address, wei: U256) -> Result<(), PrecompileError>;
-    /// Bytes that [`Self::keep_content`] kept. `hash` must come from a slot: then they are there on every node.
+    /// Reads a blob that [`Self::keep_content`] stored. `hash` must come from a storage slot, which guarantees that
+    /// every node has the blob.
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError>;
-    /// Keeps bytes by their keccak-256, as long as a slot of a precompile's account holds that hash when the
-    /// transaction ends; otherwise nothing stays.
+    /// Stores a blob and returns its keccak256 hash. The blob is discarded unless a storage slot of a precompile holds
+    /// the hash when the transaction ends.
     fn keep_content(&mut self, content: Bytes) -> Result<B256, PrecompileError>;
 }

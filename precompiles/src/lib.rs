@@ -1,18 +1,21 @@
-//! The four precompiles: contracts that are code of the node.
+//! The four contracts that the node implements natively: Things, Contract Database, Semantics and Governance.
 //!
 //! ```text
-//! caller --> Precompile::call(Frame) --> Frame::answer (ABI, guards) --> the function
-//!                                             |
-//!           slots, balances, logs, content <--'  PrecompileHost: whoever runs it
+//! caller --> Precompile::call(Frame) --> Frame::dispatch (access checks, ABI) --> the function
+//!                                                                                     |
+//!                           PrecompileHost (gas, slots, balances, logs, blobs) <------'
 //! ```
 //!
-//! A precompile is a [`Precompile`] at one of the protocol's addresses. Its state is the ordinary storage of the account
-//! at that address, in Solidity's layout ([`slots`]), priced as the EVM's instructions are, so that a revert undoes
-//! everything and `eth_getProof` proves everything. Precompiles call each other's Rust functions and name the account whose
-//! storage they mean; they never call contracts.
+//! Each precompile implements [`Precompile`] and has a fixed address. Its state is the ordinary storage of that
+//! account, in Solidity's layout ([`slots`]) and at the EVM's prices. A revert therefore undoes all changes, and
+//! `eth_getProof` can prove all state. Precompiles call each other's Rust functions directly and never call contracts.
 //!
-//! What they answer follows from the call and from what the host says, on nothing else: no clock, no map order, no network.
-//! Not here: the machine that calls them, where state is kept.
+//! # Invariants
+//! - A result depends only on the call and on the host. It never depends on a clock, hash map order or the network.
+//! - Revert data and logs are part of consensus, so they contain no prose. A revert is one of the errors that
+//!   `contracts/I*.sol` declare. Explanations travel off chain in [`PrecompileRevert::diagnostic`].
+//!
+//! The EVM integration and the state database are in `pervade-evm-ext` and `pervade-storage`.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::float_arithmetic,
@@ -21,7 +24,7 @@
     clippy::expect_used,
     clippy::panic
 )]
-// Tests compare with libraries that compute in floats.
+// Tests compare results with libraries that use floating point.
 #![cfg_attr(
     test,
     allow(
@@ -33,7 +36,7 @@
     )
 )]
 
-mod content;
+mod blobs;
 pub mod database;
 mod error;
 mod frame;
@@ -41,31 +44,32 @@ pub mod governance;
 mod host;
 #[cfg(test)]
 mod memory_host;
+mod meter;
 pub mod prices;
 pub mod semantics;
 pub mod slots;
 pub mod things;
-mod work;
 
-pub use error::PrecompileError;
+pub use error::{PrecompileError, PrecompileRevert};
 pub use frame::{Access, Frame, PrecompileCall};
 pub use host::PrecompileHost;
 
 use alloy_primitives::{Address, Bytes};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 
-/// A contract implemented by the node. A pure function of the call and of what the host answers.
+/// A contract that the node implements natively. Its result is a pure function of the call and the host's state.
 pub trait Precompile: Send + Sync {
-    /// Runs one call; the answer is ABI-encoded. Usually a `match` on [`Frame::selector`] with a [`Frame::answer`] for
-    /// each function.
+    /// Executes one call and returns the ABI-encoded output.
+    ///
+    /// An implementation usually matches on [`Frame::selector`] and calls [`Frame::dispatch`] for each function.
     ///
     /// # Errors
-    /// [`PrecompileError::Revert`] undoes everything and keeps unused gas, [`PrecompileError::OutOfGas`] burns the
-    /// call's gas, [`PrecompileError::State`] ends the block's execution.
+    /// [`PrecompileError::Revert`] undoes the call's changes and returns the unused gas. [`PrecompileError::OutOfGas`]
+    /// consumes all of the call's gas. [`PrecompileError::State`] aborts the execution of the block.
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError>;
 }
 
-/// The precompiles, by address. The account of one that is not here reverts by its code.
+/// The precompiles by address. A call to an inactive precompile runs its account's code, which reverts.
 pub const IMPLEMENTED: &[(Address, &dyn Precompile)] = &[
     (THINGS_ADDRESS, &things::Things),
     (CONTRACT_DATABASE_ADDRESS, &database::ContractDatabase),

@@ -1,19 +1,19 @@
-//! [`MemoryHost`]: slots in a map, for tests of what stands in them. Nothing has a price, every account is a contract.
+//! [`MemoryHost`]: an in-memory host for unit tests. It charges no gas and treats every account as a contract.
 use crate::{Frame, Precompile, PrecompileCall, PrecompileError, PrecompileHost};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_chainspec::PervadeConfig;
 use std::collections::BTreeMap;
 
-/// Unix seconds of its block.
+/// The block timestamp in Unix seconds.
 pub(crate) const NOW: u64 = 1_700_000_000;
 
 pub(crate) struct MemoryHost {
     chain: PervadeConfig,
     slots: BTreeMap<(Address, U256), U256>,
     content: BTreeMap<B256, Bytes>,
-    /// What slots had before the call under way, in the order of its writes.
+    /// The previous values of the slots that the current call wrote, in the order of the writes.
     before: Vec<((Address, U256), U256)>,
-    /// Topics and data that the last call logged.
+    /// The topics and data of the last call's logs.
     pub(crate) logs: Vec<(Vec<B256>, Bytes)>,
 }
 
@@ -22,7 +22,7 @@ impl MemoryHost {
         Self { chain, slots: BTreeMap::new(), content: BTreeMap::new(), before: Vec::new(), logs: Vec::new() }
     }
 
-    /// Lets `body` run as the precompile at `account`.
+    /// Runs `body` as the precompile at `account`.
     pub(crate) fn run<T>(
         &mut self,
         account: Address,
@@ -31,7 +31,7 @@ impl MemoryHost {
         self.run_in(account, |call| call, body)
     }
 
-    /// As [`Self::run`], with a call that is changed before.
+    /// Runs `body` like [`Self::run`], after applying `change` to the call.
     pub(crate) fn run_in<T>(
         &mut self,
         account: Address,
@@ -44,7 +44,7 @@ impl MemoryHost {
         body(&mut Frame::new(change(call), self))
     }
 
-    /// Calls a precompile as an account does, at a time (unix seconds). What a call that fails has written is undone.
+    /// Calls a precompile from an account at a Unix time. The writes of a failed call are rolled back.
     pub(crate) fn call(
         &mut self,
         (address, precompile): (Address, &dyn Precompile),
@@ -61,17 +61,17 @@ impl MemoryHost {
             block_timestamp: now,
             ..PrecompileCall::new(&chain, address, input)
         };
-        let answer = precompile.call(&mut Frame::new(call, self));
-        if answer.is_err() {
+        let result = precompile.call(&mut Frame::new(call, self));
+        if result.is_err() {
             self.logs.clear();
             while let Some((slot, value)) = self.before.pop() {
                 self.slots.insert(slot, value);
             }
         }
-        answer
+        result
     }
 
-    /// Whether nothing was ever stored.
+    /// Returns whether no slot has ever been written.
     pub(crate) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
@@ -110,11 +110,11 @@ impl PrecompileHost for MemoryHost {
     }
 
     fn transfer(&mut self, _: Address, _: Address, _: U256) -> Result<(), PrecompileError> {
-        Err(PrecompileError::reason("nobody has a balance here"))
+        Err(PrecompileError::internal("the test host has no balances"))
     }
 
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {
-        self.content.get(&hash).cloned().ok_or_else(|| PrecompileError::reason(format!("no content {hash}")))
+        self.content.get(&hash).cloned().ok_or_else(|| PrecompileError::internal(format!("blob {hash} is missing")))
     }
 
     fn keep_content(&mut self, content: Bytes) -> Result<B256, PrecompileError> {

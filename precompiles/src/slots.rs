@@ -1,32 +1,33 @@
-//! Solidity's storage layout, so that anybody's tools can name and prove a slot.
+//! Helpers for Solidity's storage layout, which lets standard tools locate and prove any slot.
 //!
 //! ```text
 //! mapping at slot p     value of key k at keccak256(k . p)
 //! array at slot p       length at p, element i at keccak256(p) + i
-//! bytes at slot p       up to 31: left-aligned in p, lowest byte 2 * length
-//!                       longer:   2 * length + 1 in p, words from keccak256(p) on
-//! packed fields         from the low end of the word upwards, in order of declaration
+//! bytes at slot p       up to 31 bytes: left-aligned in p, with 2 * length in the lowest byte
+//!                       longer:         2 * length + 1 in p, and the words from keccak256(p) onward
+//! packed fields         from the low end of the word upward, in order of declaration
 //! ```
+//!
 //! Source: Solidity documentation, "Layout of State Variables in Storage".
 use super::{Frame, PrecompileError};
 use alloy_primitives::{Address, B256, U256};
 
-/// Longest value that stands in the slot itself, bytes.
+/// The maximum size in bytes of a value that is stored inline in its slot.
 pub const INLINE_BYTES_MAX: usize = 31;
-/// Longest `bytes` kept word by word; what is longer belongs into the content table.
+/// The maximum size in bytes of a `bytes` value that is stored in slots. Longer values should be blobs.
 pub const STORED_BYTES_MAX: usize = 4_096;
 
-/// A field of a packed word: `bits` bits from bit `offset` (counted from the low end) on.
+/// A bit field in a packed storage word.
 #[derive(Debug, Clone, Copy)]
 pub struct Field {
-    /// Lowest bit.
+    /// The position of the lowest bit, counted from the low end of the word.
     pub offset: u16,
-    /// Width; at most 256.
+    /// The width in bits, at most 256.
     pub bits: u16,
 }
 
 impl Field {
-    /// `bits` bits from bit `offset` on.
+    /// Creates a field of `bits` bits that starts at bit `offset`.
     pub const fn new(offset: u16, bits: u16) -> Self {
         Self { offset, bits }
     }
@@ -50,42 +51,43 @@ impl Field {
         Address::from_word(B256::from(self.get(word)))
     }
 
-    /// The word with the field replaced; bits above its width are dropped.
+    /// Returns `word` with the field set to `value`. Bits of `value` beyond the field's width are dropped.
     pub fn set(self, word: U256, value: U256) -> U256 {
         let offset = usize::from(self.offset);
         let cleared = word & !self.mask().wrapping_shl(offset);
         cleared | (value & self.mask()).wrapping_shl(offset)
     }
 
-    /// As [`Self::set`].
+    /// Returns `word` with the field set to a `u64`.
     pub fn set_u64(self, word: U256, value: u64) -> U256 {
         self.set(word, U256::from(value))
     }
 
-    /// As [`Self::set`].
+    /// Returns `word` with the field set to an address.
     pub fn set_address(self, word: U256, value: Address) -> U256 {
         self.set(word, address_word(value))
     }
 }
 
-/// An address as a word.
+/// Converts an address to a storage word.
 pub fn address_word(address: Address) -> U256 {
     U256::from_be_bytes(address.into_word().0)
 }
 
-/// A 32-byte value as a word.
+/// Converts a `bytes32` to a storage word.
 pub fn word(value: B256) -> U256 {
     U256::from_be_bytes(value.0)
 }
 
-/// A slot some places after another one.
-pub fn offset(slot: U256, places: u64) -> U256 {
-    slot.wrapping_add(U256::from(places))
+/// Returns the slot that lies `distance` slots after `slot`.
+pub fn offset(slot: U256, distance: u64) -> U256 {
+    slot.wrapping_add(U256::from(distance))
 }
 
 impl Frame<'_> {
-    /// Slot of a mapping's value. Keys shorter than 32 bytes are widened as Solidity does: numbers and addresses on the
-    /// left, `bytesN` on the right.
+    /// Returns the slot of a mapping's value.
+    ///
+    /// Shorter keys must be padded as in Solidity: numbers and addresses on the left, `bytesN` on the right.
     pub fn mapping(&mut self, slot: U256, key: B256) -> Result<U256, PrecompileError> {
         let mut preimage = [0; 64];
         let (left, right) = preimage.split_at_mut(32);
@@ -94,22 +96,22 @@ impl Frame<'_> {
         Ok(word(self.keccak(&preimage)?))
     }
 
-    /// Slot of a mapping's value for a numeric key.
+    /// Returns the slot of a mapping's value for a numeric key.
     pub fn mapping_of(&mut self, slot: U256, key: U256) -> Result<U256, PrecompileError> {
         self.mapping(slot, B256::from(key))
     }
 
-    /// Slot of a mapping's value for an account.
+    /// Returns the slot of a mapping's value for an address key.
     pub fn mapping_of_account(&mut self, slot: U256, key: Address) -> Result<U256, PrecompileError> {
         self.mapping(slot, key.into_word())
     }
 
-    /// Slot of the first element of a dynamic array, or of the first word of long `bytes`.
+    /// Returns the slot of the first element of a dynamic array, or of the first word of a long `bytes` value.
     pub fn elements(&mut self, slot: U256) -> Result<U256, PrecompileError> {
         Ok(word(self.keccak(&slot.to_be_bytes::<32>())?))
     }
 
-    /// Reads `bytes` or `string`. For what is long, see [`super::content`].
+    /// Reads a `bytes` or `string` value. For blobs, see [`Self::load_value`].
     pub fn load_bytes(&mut self, account: Address, slot: U256) -> Result<Vec<u8>, PrecompileError> {
         let head = self.load(account, slot)?;
         let length = stored_length(head);
@@ -118,14 +120,14 @@ impl Frame<'_> {
         }
         let first = self.elements(slot)?;
         let mut bytes = Vec::with_capacity(length.min(STORED_BYTES_MAX));
-        for place in 0..super::prices::words(length) {
-            bytes.extend(self.load(account, offset(first, place))?.to_be_bytes::<32>());
+        for index in 0..super::prices::words(length) {
+            bytes.extend(self.load(account, offset(first, index))?.to_be_bytes::<32>());
         }
         bytes.truncate(length);
         Ok(bytes)
     }
 
-    /// Writes `bytes` or `string`, and clears the words of a longer one that was there.
+    /// Writes a `bytes` or `string` value, and clears the surplus words of a longer previous value.
     pub fn store_bytes(&mut self, account: Address, slot: U256, bytes: &[u8]) -> Result<(), PrecompileError> {
         let words_before = long_words(stored_length(self.load(account, slot)?));
         let words_after = long_words(bytes.len());
@@ -135,18 +137,18 @@ impl Frame<'_> {
         }
         let first = self.elements(slot)?;
         if words_after > 0 {
-            for (place, chunk) in (0u64..).zip(bytes.chunks(32)) {
-                self.store(account, offset(first, place), left_aligned(chunk))?;
+            for (index, chunk) in (0u64..).zip(bytes.chunks(32)) {
+                self.store(account, offset(first, index), left_aligned(chunk))?;
             }
         }
-        for place in words_after..words_before {
-            self.store(account, offset(first, place), U256::ZERO)?;
+        for index in words_after..words_before {
+            self.store(account, offset(first, index), U256::ZERO)?;
         }
         Ok(())
     }
 }
 
-/// Up to 32 bytes at the high end of a word.
+/// Returns a word with up to 32 bytes at its high end.
 pub fn left_aligned(bytes: &[u8]) -> U256 {
     let mut padded = [0; 32];
     for (target, byte) in padded.iter_mut().zip(bytes) {
@@ -159,7 +161,7 @@ fn long_words(length: usize) -> u64 {
     if length <= INLINE_BYTES_MAX { 0 } else { super::prices::words(length) }
 }
 
-/// Length of the `bytes` or `string` whose slot has this value.
+/// Returns the length of a `bytes` or `string` value, given the content of its slot.
 pub(crate) fn stored_length(head: U256) -> usize {
     match head.bit(0) {
         true => head.wrapping_shr(1).saturating_to(),

@@ -1,45 +1,45 @@
-//! Who may ask, and with which certificate the server answers: what an operator can change while it runs.
+//! The access rules and the TLS certificate, which an operator can reload while the server runs.
 use crate::{RpcConfig, clients::Identity};
 use parking_lot::RwLock;
 use std::sync::Arc;
 use tokio_rustls::rustls::ServerConfig;
 
-/// The lists of running servers. Clones share them.
+/// A handle to the access rules of the running servers. Clones share the rules.
 #[derive(Debug, Clone)]
-pub struct AccessLists(Arc<RwLock<Arc<Lists>>>);
+pub struct AccessLists(Arc<RwLock<Arc<AccessRules>>>);
 
-/// One version of them. A request sees the same from its begin to its end.
+/// One version of the access rules. A request uses the same version from start to finish.
 #[derive(Debug, Default)]
-pub(crate) struct Lists {
-    /// Host names that requests may be addressed to; `*` for all.
+pub(crate) struct AccessRules {
+    /// The allowed host names, or `*` for all.
     pub(crate) vhosts: Vec<String>,
-    /// Origins that WebSockets may come from; `*` for all.
+    /// The origins that may open a WebSocket, or `*` for all.
     pub(crate) ws_origins: Vec<String>,
-    /// Origins of web pages that may read answers over HTTP; `*` for all.
+    /// The origins that may read HTTP responses (CORS), or `*` for all.
     pub(crate) http_origins: Vec<String>,
-    /// Whom requests are counted for.
+    /// The rules that attribute a request to a client.
     pub(crate) identity: Identity,
-    /// The server's certificate, if it speaks TLS.
+    /// The TLS configuration, if TLS is enabled.
     pub(crate) tls: Option<Arc<ServerConfig>>,
 }
 
 impl AccessLists {
     pub(crate) fn new(config: &RpcConfig) -> Self {
-        Self(Arc::new(RwLock::new(Arc::new(Lists::of(config)))))
+        Self(Arc::new(RwLock::new(Arc::new(AccessRules::from_config(config)))))
     }
 
-    /// Takes the lists of other settings. Requests under way keep those that they began with.
+    /// Replaces the rules with those of a new configuration. In-flight requests keep the old rules.
     pub fn replace(&self, config: &RpcConfig) {
-        *self.0.write() = Arc::new(Lists::of(config));
+        *self.0.write() = Arc::new(AccessRules::from_config(config));
     }
 
-    pub(crate) fn get(&self) -> Arc<Lists> {
+    pub(crate) fn get(&self) -> Arc<AccessRules> {
         self.0.read().clone()
     }
 }
 
-impl Lists {
-    fn of(config: &RpcConfig) -> Self {
+impl AccessRules {
+    fn from_config(config: &RpcConfig) -> Self {
         Self {
             vhosts: config.http_vhosts.clone(),
             ws_origins: config.ws_origins.clone(),

@@ -1,4 +1,6 @@
-//! `admin_`: the node's network and settings, for its operator. Served at the socket file only ([`crate::ipc`]): addresses are in it.
+//! The `admin` namespace, with which an operator manages peers and settings.
+//!
+//! It exposes network addresses, so it is served only over the IPC socket ([`crate::ipc`]).
 use crate::{
     NetworkControl, OperatorControl, PeerConnection, RpcError,
     api::{Api, Cost, Json, Module, asynchronous, json, light},
@@ -37,20 +39,20 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 }
 
 fn operator(api: &Api) -> Result<&dyn OperatorControl, RpcError> {
-    let none = || failed("this node has no settings to change".into());
-    api.context.operator.as_deref().ok_or_else(none)
+    let unavailable = || failed("this node has no reloadable settings".into());
+    api.context.operator.as_deref().ok_or_else(unavailable)
 }
 
 fn network(api: &Api) -> Result<&dyn NetworkControl, RpcError> {
-    let none = || failed("this node has no network".into());
-    api.context.control.as_deref().ok_or_else(none)
+    let unavailable = || failed("this node is not connected to a peer-to-peer network".into());
+    api.context.control.as_deref().ok_or_else(unavailable)
 }
 
 fn failed(reason: String) -> RpcError {
     RpcError::Execution { reason }
 }
 
-/// With geth's names where it has the same.
+/// Handles `admin_nodeInfo`. Fields that geth also has use geth's names.
 fn node_info(api: &Api, _: &Arguments<'_>) -> Result<Json, RpcError> {
     let context = &api.context;
     let head = api.storage().head();

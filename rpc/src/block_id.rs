@@ -1,35 +1,35 @@
-//! Block parameters: number, tag, hash, or the object of EIP-1898.
+//! Parses block parameters: a number, a tag, a hash or an EIP-1898 object.
 use crate::params::{Fixed, Number, Text};
 use alloy_primitives::B256;
 use serde::{Deserialize, Deserializer, de};
 
-/// A block by number or tag.
+/// A block number or tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlockNumber {
-    /// The head. Blocks are final once they are there, so `safe` and `finalized` are the same.
+    /// The head. Blocks are final immediately, so `safe` and `finalized` are aliases.
     Latest,
-    /// The head too; for nonces, with the pool's transactions on top.
+    /// The head. Nonce queries also count the transactions in the pool.
     Pending,
     /// The genesis block.
     Earliest,
-    /// This one.
+    /// A specific block number.
     Number(u64),
 }
 
-/// A block by number, tag or hash.
+/// A block number, tag or hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlockId {
-    /// By number or tag.
+    /// A block number or tag.
     Number(BlockNumber),
-    /// By hash.
+    /// A block hash.
     Hash(B256),
 }
 
 impl BlockId {
-    /// The default of methods that may leave the block out.
+    /// The default for methods whose block parameter is optional.
     pub(crate) const LATEST: Self = Self::Number(BlockNumber::Latest);
 
-    /// Its state is at hand without a look into history.
+    /// Returns whether this is the head, whose state can be read without a history lookup.
     pub(crate) const fn is_head(&self) -> bool {
         matches!(self, Self::Number(BlockNumber::Latest | BlockNumber::Pending))
     }
@@ -43,7 +43,7 @@ impl BlockNumber {
             "earliest" => Ok(Self::Earliest),
             number => {
                 let number = Number::parse(number)?.to_u64()?;
-                // As in geth: whoever means more has a mistake in their units.
+                // Reject values above `i64::MAX`, as geth does.
                 if number > i64::MAX as u64 { Err("block number larger than int64") } else { Ok(Self::Number(number)) }
             }
         }
@@ -65,7 +65,7 @@ impl<'de> Deserialize<'de> for BlockId {
                 f.write_str("a block number, tag or hash, or an object with blockNumber or blockHash")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<BlockId, E> {
-                // A quantity cannot have 64 digits and a hash cannot have fewer.
+                // A hash has exactly 64 digits, and a valid block number has fewer.
                 if text.len() == 66 && text.starts_with("0x") {
                     let bytes = crate::params::decode_hex(text).map_err(E::custom)?;
                     return Ok(BlockId::Hash(B256::from_slice(&bytes)));
@@ -90,7 +90,7 @@ impl<'de> Deserialize<'de> for BlockId {
     }
 }
 
-/// EIP-1898. `requireCanonical` is accepted and always met: there are only canonical blocks here.
+/// An EIP-1898 block object. `requireCanonical` is accepted and ignored, because all stored blocks are canonical.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Eip1898 {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_numbers_hashes_and_objects() {
+    fn parses_tags_numbers_hashes_and_objects() {
         let number = |n| BlockId::Number(BlockNumber::Number(n));
         let hash = format!("\"{}\"", B256::repeat_byte(7));
         assert_eq!(parse("\"latest\"").unwrap(), BlockId::LATEST);
@@ -122,9 +122,9 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_and_nonsense_are_refused() {
+    fn rejects_invalid_block_ids() {
         let hash = B256::ZERO;
-        for wrong in [
+        for invalid in [
             "\"newest\"".to_owned(),
             "\"0x01\"".into(),
             "5".into(),
@@ -134,7 +134,7 @@ mod tests {
             format!("{{\"blockHash\":\"{hash}\",\"blockNumber\":\"0x1\"}}"),
             format!("\"{}g\"", &hash.to_string()[..65]),
         ] {
-            assert!(parse(&wrong).is_err(), "{wrong}");
+            assert!(parse(&invalid).is_err(), "{invalid}");
         }
     }
 }

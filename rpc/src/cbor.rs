@@ -1,10 +1,11 @@
-//! JSON-RPC in CBOR (RFC 8949), for devices that spare bytes and code: `application/cbor` as content type, or as what is accepted.
+//! JSON-RPC in CBOR (RFC 8949) for constrained devices, selected with `application/cbor` in `Content-Type` or `Accept`.
 //!
-//! Answers are what they are in JSON, with lengths known beforehand. In requests bytes may be byte strings: half as many as in hex.
+//! Responses have the same structure as in JSON and use definite lengths. Requests may use byte strings instead of hex
+//! strings, which halves their size.
 use crate::{
     RpcError,
     clients::{Budget, Caller, Exchange},
-    limits::{CBOR_ANSWER_BYTES_MAX, CBOR_ANSWER_LEVELS_MAX, CBOR_REQUEST_BYTES_MAX},
+    limits::{CBOR_REQUEST_BYTES_MAX, CBOR_RESPONSE_BYTES_MAX, CBOR_RESPONSE_DEPTH_MAX},
 };
 use alloy_primitives::hex;
 use ciborium::Value as Cbor;
@@ -27,40 +28,43 @@ use tower::{Layer, Service};
 
 const CBOR: &str = "application/cbor";
 const JSON: &str = "application/json";
-/// In front of CBOR this tag says that it is CBOR.
+/// The tag that marks data as self-described CBOR.
 const SELF_DESCRIBED: u64 = 55_799;
 
-/// Translates for a service that knows JSON.
+/// A layer that adds CBOR support to a JSON service.
 #[derive(Clone, Copy)]
 pub(crate) struct CborLayer;
 
 impl<S> Layer<S> for CborLayer {
-    type Service = Translator<S>;
+    type Service = CborService<S>;
 
-    fn layer(&self, inner: S) -> Translator<S> {
-        Translator(inner)
+    fn layer(&self, inner: S) -> CborService<S> {
+        CborService(inner)
     }
 }
 
-/// A service that is asked in CBOR, too.
+/// A service that translates CBOR requests and responses.
 #[derive(Clone)]
-pub(crate) struct Translator<S>(S);
+pub(crate) struct CborService<S>(S);
 
-type Answer = Pin<Box<dyn Future<Output = Result<HttpResponse, BoxError>> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Result<HttpResponse, BoxError>> + Send>>;
 
-impl<S> Service<HttpRequest> for Translator<S>
+impl<S> Service<HttpRequest> for CborService<S>
 where
-    S: Service<HttpRequest, Response = HttpResponse, Error = BoxError, Future = Answer> + Clone + Send + 'static,
+    S: Service<HttpRequest, Response = HttpResponse, Error = BoxError, Future = ResponseFuture>
+        + Clone
+        + Send
+        + 'static,
 {
     type Response = HttpResponse;
     type Error = BoxError;
-    type Future = Answer;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         self.0.poll_ready(context)
     }
 
-    fn call(&mut self, request: HttpRequest) -> Answer {
+    fn call(&mut self, request: HttpRequest) -> ResponseFuture {
         let is_cbor = is_cbor(request.headers());
         let wants_cbor = wants_cbor(request.headers(), is_cbor);
         if !is_cbor && !wants_cbor {
@@ -71,7 +75,7 @@ where
             let request = if is_cbor { read(request).await? } else { Ok(request) };
             let response = match request {
                 Ok(request) => inner.call(request).await?,
-                Err(refusal) => refusal.response(),
+                Err(rejection) => rejection.response(),
             };
             if wants_cbor { write(response, exchange.as_deref()).await } else { Ok(response) }
         })
@@ -83,7 +87,8 @@ fn is_cbor(headers: &HeaderMap) -> bool {
     kind.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case(CBOR))
 }
 
-/// Who names one of both gets it, who names none or both is answered as he asks.
+/// Returns whether to respond in CBOR. If `Accept` names both formats or neither, the response uses the format of the
+/// request.
 fn wants_cbor(headers: &HeaderMap, is_cbor: bool) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let names = |kind: &str| accepted.split([',', ';']).any(|accepted| accepted.trim().eq_ignore_ascii_case(kind));
@@ -94,63 +99,63 @@ fn wants_cbor(headers: &HeaderMap, is_cbor: bool) -> bool {
     }
 }
 
-/// Why a request in CBOR is not handed on.
-struct Refusal {
+/// The reason that a CBOR request is rejected before it reaches the server.
+struct CborRejection {
     status: u16,
     error: ErrorObjectOwned,
 }
 
-impl Refusal {
-    fn unreadable(reason: impl std::fmt::Display) -> Self {
+impl CborRejection {
+    fn parse_error(reason: impl std::fmt::Display) -> Self {
         Self { status: 200, error: ErrorObjectOwned::owned(-32700, format!("parse error: {reason}"), None::<()>) }
     }
 
     fn response(self) -> HttpResponse {
-        let mut response = HttpResponse::new(HttpBody::from(failure(self.error).to_string()));
+        let mut response = HttpResponse::new(HttpBody::from(error_response(self.error).to_string()));
         *response.status_mut() = self.status.try_into().unwrap_or_default();
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
         response
     }
 }
 
-/// An answer in JSON that says why there is none.
-fn failure(error: ErrorObjectOwned) -> Value {
+/// Returns a JSON-RPC error response without an ID.
+fn error_response(error: ErrorObjectOwned) -> Value {
     json!({ "jsonrpc": "2.0", "id": null, "error": error })
 }
 
-/// The same request in JSON.
-async fn read(request: HttpRequest) -> Result<Result<HttpRequest, Refusal>, BoxError> {
+/// Translates a CBOR request to JSON.
+async fn read(request: HttpRequest) -> Result<Result<HttpRequest, CborRejection>, BoxError> {
     let (mut parts, body) = request.into_parts();
-    // Copied: of many small frames each would take more than it holds.
+    // Copy the frames, because many small frames would hold more memory than their contents.
     let (mut body, mut bytes) = (Limited::new(body, CBOR_REQUEST_BYTES_MAX), Vec::<u8>::new());
     while let Some(frame) = body.frame().await {
         match frame {
             Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
             Err(error) if error.is::<LengthLimitError>() => {
-                let what = "bytes of a request in CBOR (in JSON it may have more)";
+                let what = "the size in bytes of a CBOR request (JSON allows more) is";
                 let error = RpcError::LimitExceeded { what, limit: CBOR_REQUEST_BYTES_MAX as u64 }.into();
-                return Ok(Err(Refusal { status: 413, error }));
+                return Ok(Err(CborRejection { status: 413, error }));
             }
             Err(error) => return Err(error),
         }
     }
-    let text = match ciborium::from_reader(&bytes[..]).map_err(Refusal::unreadable).and_then(to_json) {
+    let text = match ciborium::from_reader(&bytes[..]).map_err(CborRejection::parse_error).and_then(to_json) {
         Ok(value) => value.to_string(),
-        Err(refusal) => return Ok(Err(refusal)),
+        Err(rejection) => return Ok(Err(rejection)),
     };
-    // Bytes are twice as long in hex, control characters six times.
+    // The JSON can be larger: hex doubles the size of bytes, and an escaped control character takes six bytes.
     let longer = text.len().saturating_sub(bytes.len());
     if Caller::exchange(&parts.extensions).is_some_and(|exchange| exchange.received(longer).is_err()) {
-        let error = RpcError::ShareUsed { what: Budget::Requests.name() }.into();
-        return Ok(Err(Refusal { status: 200, error }));
+        let error = RpcError::ClientLimitReached { what: Budget::Requests.name() }.into();
+        return Ok(Err(CborRejection { status: 200, error }));
     }
     parts.headers.remove(CONTENT_LENGTH);
     parts.headers.insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
     Ok(Ok(HttpRequest::from_parts(parts, HttpBody::from(text))))
 }
 
-fn to_json(value: Cbor) -> Result<Value, Refusal> {
-    let no_number = || Refusal::unreadable("a number that JSON does not have");
+fn to_json(value: Cbor) -> Result<Value, CborRejection> {
+    let no_number = || CborRejection::parse_error("number cannot be represented in JSON");
     Ok(match value {
         Cbor::Null => Value::Null,
         Cbor::Bool(value) => value.into(),
@@ -166,17 +171,17 @@ fn to_json(value: Cbor) -> Result<Value, Refusal> {
         Cbor::Map(fields) => {
             let field = |(name, value)| match name {
                 Cbor::Text(name) => Ok((name, to_json(value)?)),
-                _ => Err(Refusal::unreadable("names of fields are text")),
+                _ => Err(CborRejection::parse_error("map keys must be text strings")),
             };
             Value::Object(fields.into_iter().map(field).collect::<Result<_, _>>()?)
         }
         Cbor::Tag(SELF_DESCRIBED, value) => to_json(*value)?,
-        Cbor::Tag(tag, _) => return Err(Refusal::unreadable(format!("tag {tag} says nothing here"))),
-        _ => return Err(Refusal::unreadable("a value that JSON does not have")),
+        Cbor::Tag(tag, _) => return Err(CborRejection::parse_error(format!("unsupported tag {tag}"))),
+        _ => return Err(CborRejection::parse_error("value cannot be represented in JSON")),
     })
 }
 
-/// The same answer in CBOR. One that is no JSON, such as that to a notification, stays as it is.
+/// Translates a JSON response to CBOR. Other responses, such as the empty response to a notification, are not changed.
 async fn write(response: HttpResponse, exchange: Option<&Exchange>) -> Result<HttpResponse, BoxError> {
     let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON.as_bytes()));
     let length = response.body().size_hint().lower();
@@ -184,20 +189,23 @@ async fn write(response: HttpResponse, exchange: Option<&Exchange>) -> Result<Ht
         return Ok(response);
     }
     let (mut parts, body) = response.into_parts();
-    let too_much = |what, limit| failure(RpcError::LimitExceeded { what, limit }.into());
-    let answer = if length > CBOR_ANSWER_BYTES_MAX {
-        too_much("bytes of an answer in CBOR, as JSON (which may have more)", CBOR_ANSWER_BYTES_MAX)
+    let limit_error = |what, limit| error_response(RpcError::LimitExceeded { what, limit }.into());
+    let value = if length > CBOR_RESPONSE_BYTES_MAX {
+        limit_error(
+            "the size in bytes of a CBOR response, measured as JSON (which allows more), is",
+            CBOR_RESPONSE_BYTES_MAX,
+        )
     } else {
         let text = body.collect().await?.to_bytes();
-        // It is JSON. What is not read is a deep trace.
+        // The text is valid JSON, so parsing fails only if it is nested too deeply, as a trace can be.
         serde_json::from_slice(&text).unwrap_or_else(|_| {
-            too_much("levels of an answer in CBOR (in JSON it may have more)", CBOR_ANSWER_LEVELS_MAX)
+            limit_error("the nesting depth of a CBOR response (JSON allows more) is", CBOR_RESPONSE_DEPTH_MAX)
         })
     };
     let mut bytes = Vec::new();
-    ciborium::into_writer(&answer, &mut bytes)?;
+    ciborium::into_writer(&value, &mut bytes)?;
     if let Some(exchange) = exchange {
-        exchange.settle(usize::try_from(length)?.saturating_sub(bytes.len()));
+        exchange.release_response(usize::try_from(length)?.saturating_sub(bytes.len()));
     }
     parts.headers.remove(CONTENT_LENGTH);
     parts.headers.insert(CONTENT_TYPE, HeaderValue::from_static(CBOR));
@@ -214,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn who_names_cbor_gets_it_and_others_are_answered_as_they_ask() {
+    fn negotiates_response_format() {
         for (kind, accepted, wanted) in [
             (CBOR, "", true),
             (CBOR, "*/*", true),
@@ -232,18 +240,18 @@ mod tests {
     }
 
     fn translated(value: Cbor) -> Result<Value, String> {
-        to_json(value).map_err(|refusal| refusal.error.message().to_owned())
+        to_json(value).map_err(|rejection| rejection.error.message().to_owned())
     }
 
     #[test]
-    fn byte_strings_are_hex_and_what_json_has_not_is_refused() {
+    fn converts_byte_strings_to_hex_and_rejects_non_json_values() {
         let call =
             Cbor::Map(vec![("params".into(), Cbor::Array(vec![Cbor::Bytes(vec![1, 255]), 7.into(), Cbor::Null]))]);
         assert_eq!(translated(call), Ok(json!({ "params": ["0x01ff", 7, null] })));
         assert_eq!(translated(Cbor::Tag(SELF_DESCRIBED, Box::new("a".into()))), Ok(json!("a")));
         assert_eq!(
             translated(Cbor::Tag(2, Box::new(Cbor::Bytes(vec![1])))),
-            Err("parse error: tag 2 says nothing here".into())
+            Err("parse error: unsupported tag 2".into())
         );
         assert!(translated(Cbor::Map(vec![(1.into(), 1.into())])).is_err());
         assert!(translated(f64::NAN.into()).is_err());
@@ -251,7 +259,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_reader_panic(bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>) {
             let _ = ciborium::from_reader::<Cbor, _>(&bytes[..]).map(to_json);
         }
     }

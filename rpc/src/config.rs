@@ -1,4 +1,4 @@
-//! What an operator may turn.
+//! The configuration of the JSON-RPC servers.
 use crate::limits::RpcLimits;
 use std::{
     net::{IpAddr, SocketAddr},
@@ -7,36 +7,35 @@ use std::{
 };
 use tokio_rustls::rustls::ServerConfig;
 
-/// Addresses, namespaces, access rules and limits of the servers.
+/// The addresses, namespaces, access rules and limits of the servers.
 #[derive(Debug, Clone)]
 pub struct RpcConfig {
-    /// HTTP listener.
+    /// The address of the HTTP listener.
     pub http: Option<SocketAddr>,
-    /// WebSocket listener; may be the HTTP one.
+    /// The address of the WebSocket listener. It can be the same as the HTTP address.
     pub ws: Option<SocketAddr>,
-    /// Socket file at which this user's programs may call everything.
+    /// The path of the IPC socket, through which the node's user can call every method.
     pub ipc: Option<PathBuf>,
-    /// Namespaces served over HTTP.
+    /// The namespaces to serve over HTTP.
     pub http_api: Vec<String>,
-    /// Namespaces served over WebSocket.
+    /// The namespaces to serve over WebSocket.
     pub ws_api: Vec<String>,
-    /// Allowed CORS origins; `*` for all.
+    /// The allowed CORS origins, or `*` for all.
     pub http_corsdomain: Vec<String>,
-    /// Host names under which the HTTP server may be addressed; `*` for all. Addresses as numbers always may: this is
-    /// against web pages that rebind their own name to this machine.
+    /// The allowed host names, or `*` for all. This protects against DNS rebinding, so IP addresses are always allowed.
     pub http_vhosts: Vec<String>,
-    /// Origins of web pages that may open a WebSocket; `*` for all. Programs send none and always may.
+    /// The origins that may open a WebSocket, or `*` for all. Requests without an `Origin` header are always allowed.
     pub ws_origins: Vec<String>,
-    /// Keys that clients may name, each with budgets of its own.
+    /// The API keys. Each key has its own resource budgets.
     pub keys: Vec<String>,
-    /// Proxies that say by `X-Forwarded-For` whom they speak for.
+    /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<IpAddr>,
-    /// The certificate of HTTP and WebSocket listeners: they speak TLS with it, and without it none. Protocols for ALPN are `h2`
+    /// The TLS configuration of the HTTP and WebSocket listeners, or `None` to disable TLS. The ALPN protocols are `h2`
     /// and `http/1.1`.
     pub tls: Option<Arc<ServerConfig>>,
-    /// Whether browsers get a page that shows the chain, at `/` of the HTTP listener.
-    pub page: bool,
-    /// Bounds of requests and answers.
+    /// Whether to serve the explorer at `/` on the HTTP listener.
+    pub explorer: bool,
+    /// The limits on requests and responses.
     pub limits: RpcLimits,
 }
 
@@ -55,7 +54,7 @@ impl Default for RpcConfig {
             keys: Vec::new(),
             proxies: Vec::new(),
             tls: None,
-            page: false,
+            explorer: false,
             limits: RpcLimits::default(),
         }
     }

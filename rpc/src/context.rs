@@ -1,4 +1,4 @@
-//! [`RpcContext`]: what the node gives the servers, and the traits it implements for them.
+//! The dependencies that the node passes to the servers, and the traits that it implements for them.
 use crate::{cluster::Cluster, http::Probe};
 use alloy_primitives::{Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
@@ -10,117 +10,118 @@ use serde_json::Value;
 use std::{pin::Pin, sync::Arc};
 use tokio::sync::broadcast;
 
-/// What the handlers read.
+/// The node components that method handlers use.
 #[derive(Clone)]
 pub struct RpcContext {
-    /// The chain.
+    /// The chain specification.
     pub spec: Arc<ChainSpec>,
-    /// Blocks and state.
+    /// The blocks and the state.
     pub storage: Storage,
-    /// The pool.
+    /// The transaction pool.
     pub pool: TxPool,
-    /// Every new head, in order, after it is durable.
+    /// The channel that announces each new head, in order, after it is durable.
     pub heads: broadcast::Sender<ExecutedBlock>,
-    /// Every new block with what it says, in order, after the canonical index has it.
+    /// The channel that announces each block's observations, in order, after they are indexed.
     pub observed: broadcast::Sender<Arc<ObservedBlock>>,
-    /// The network that this node is part of.
+    /// The node's view of its cluster.
     pub cluster: Cluster,
-    /// The same network, as the operator changes it.
+    /// The operator's interface to the peer-to-peer network.
     pub control: Option<Arc<dyn NetworkControl>>,
-    /// The node's settings, as the operator changes them.
+    /// The operator's interface to the node's settings.
     pub operator: Option<Arc<dyn OperatorControl>>,
-    /// Where the signed answers of gateways meet.
-    pub answers: Option<Arc<dyn AnswerBoard>>,
-    /// The gateway inside this node.
+    /// The pool through which gateways exchange signed responses.
+    pub responses: Option<Arc<dyn GatewayResponseStore>>,
+    /// The embedded gateway.
     pub gateway: Option<Arc<dyn GatewayView>>,
-    /// Accounts that the node signs for: those of a development network.
+    /// The accounts for which the node signs. Only a development network has any.
     pub accounts: Vec<PrivateKeySigner>,
-    /// `web3_clientVersion`.
+    /// The result of `web3_clientVersion`.
     pub client_version: String,
-    /// `GET /health`: the process works, no write has failed.
+    /// The probe behind `GET /health`, which passes if the process is working and no write has failed.
     pub health: Probe,
-    /// `GET /ready`: the node serves its chain.
+    /// The probe behind `GET /ready`, which passes if the node is serving its chain.
     pub ready: Probe,
 }
 
-/// A block, and what it says.
+/// The observations of one block.
 #[derive(Debug, Clone)]
 pub struct ObservedBlock {
-    /// Its number.
+    /// The block number.
     pub number: u64,
-    /// In its order.
+    /// The observations, in block order.
     pub observations: Vec<ObservationRecord>,
 }
 
-/// Where gateways' signed answers meet: what came over the network, and what this node's clients said.
-pub trait AnswerBoard: Send + Sync {
-    /// Takes an answer, keeps it, and tells the network.
+/// A pool of signed gateway responses, received from peers or from this node's clients.
+pub trait GatewayResponseStore: Send + Sync {
+    /// Stores a response and broadcasts it.
     ///
     /// # Errors
-    /// Why it is none: it is malformed, or none of the request's gateways signed it.
+    /// Returns the reason if the response is malformed or is not signed by one of the request's gateways.
     fn submit(&self, message: Bytes) -> Result<(), &'static str>;
-    /// The latest answer of each gateway to each of these requests.
+    /// Returns each gateway's latest response to each of the given requests.
     ///
     /// # Errors
-    /// Why the node cannot tell.
-    fn answers(&self, requests: &[U256]) -> Result<Vec<Bytes>, &'static str>;
+    /// Returns the reason if the responses cannot be read.
+    fn responses(&self, requests: &[U256]) -> Result<Vec<Bytes>, &'static str>;
 }
 
-/// The gateway that runs inside this node.
+/// The gateway that is embedded in this node.
 pub trait GatewayView: Send + Sync {
-    /// Its state, as JSON.
+    /// Returns the gateway's status as JSON.
     fn status(&self) -> Value;
 }
 
-/// What the network answers later. An error is for the operator.
-pub type NetworkAnswer<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+/// The future of an operator command. The error is a message for the operator.
+pub type CommandFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
 
-/// The network between nodes, as its operator sees and changes it.
+/// The operator's interface to the peer-to-peer network.
 pub trait NetworkControl: Send + Sync {
-    /// Where this node listens, each with its identity at the end.
+    /// Returns the node's listen addresses, each ending in its peer ID.
     fn listen_addresses(&self) -> Vec<String>;
-    /// Connected peers.
-    fn connections(&self) -> NetworkAnswer<'_, Vec<PeerConnection>>;
-    /// Connects to a peer and keeps it a place.
-    fn add_peer(&self, address: String) -> NetworkAnswer<'_, ()>;
-    /// Forgets a peer, by its identity, and closes its connections.
-    fn remove_peer(&self, peer_id: String) -> NetworkAnswer<'_, ()>;
+    /// Returns the connected peers.
+    fn connections(&self) -> CommandFuture<'_, Vec<PeerConnection>>;
+    /// Connects to a peer and marks it as trusted, which reserves a connection slot for it.
+    fn add_peer(&self, address: String) -> CommandFuture<'_, ()>;
+    /// Removes the peer with the given ID and closes its connections.
+    fn remove_peer(&self, peer_id: String) -> CommandFuture<'_, ()>;
 }
 
-/// The settings of a running node, as its operator changes them.
+/// The operator's interface to the settings of a running node.
 pub trait OperatorControl: Send + Sync {
-    /// Reads the settings again, and takes those that can change while the node runs.
-    fn reload(&self) -> NetworkAnswer<'_, Reloaded>;
-    /// Logs as much as this says, until the next start or change: 0 to 5, or filters such as `info,pervade_p2p=debug`.
+    /// Reloads the configuration and applies the settings that can change at run time.
+    fn reload(&self) -> CommandFuture<'_, Reloaded>;
+    /// Sets the log level until the next change or restart. `level` is a number from 0 to 5, or a filter such as
+    /// `info,pervade_p2p=debug`.
     ///
     /// # Errors
-    /// It says nothing of the kind.
+    /// Returns an error if `level` cannot be parsed.
     fn set_log_level(&self, level: &str) -> Result<(), String>;
 }
 
-/// What came of reading the settings again, in words.
+/// A readable summary of a configuration reload.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Reloaded {
-    /// What holds from now on.
+    /// The changes that have been applied.
     pub changed: Vec<String>,
-    /// Settings that differ from those that the node runs with, and need a restart.
+    /// The changed settings that take effect only after a restart.
     pub restart: Vec<String>,
 }
 
-/// A peer and how it is connected.
+/// A connected peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerConnection {
-    /// Its identity.
+    /// The peer's ID.
     pub peer_id: String,
-    /// Its program, as it says.
+    /// The software name and version that the peer reports.
     pub agent: String,
-    /// Where it is.
+    /// The peer's network address.
     pub address: String,
-    /// It opened the connection.
+    /// Whether the peer opened the connection.
     pub is_inbound: bool,
-    /// It is kept a place.
+    /// Whether the peer is trusted and has a reserved connection slot.
     pub is_protected: bool,
-    /// Number of its head, as it says.
+    /// The latest block number that the peer reports.
     pub head: u64,
 }

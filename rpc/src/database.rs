@@ -1,5 +1,5 @@
-//! `pervade_getDatabase`, `pervade_getDatabaseSeries` and `pervade_getContent`: what contracts keep in the Contract Database,
-//! for tools.
+//! `pervade_getDatabase`, `pervade_getDatabaseSeries` and `pervade_getContent`, with which tools read the Contract
+//! Database.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, state},
@@ -11,7 +11,7 @@ use crate::{
 use alloy_primitives::{B256, Bytes, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_contracts::{Column, ColumnValue};
-use pervade_evm_ext::{DatabaseEntry, DatabaseRow, database_entries, database_page};
+use pervade_evm_ext::{DatabaseEntry, DatabaseRow, SeriesQuery, database_entries, database_page};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json as value};
 
@@ -24,16 +24,16 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getDatabase", 4, database)
 }
 
-/// Rows of a table in the order in which their keys were first put.
+/// A page of a table's rows, in the order in which their keys were first inserted.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct DatabaseJson {
-    /// Rows of the whole table.
+    /// The number of rows in the whole table.
     count: Quantity<u64>,
-    /// As they were declared; empty without.
+    /// The column declaration, or an empty string if there is none.
     columns: String,
     rows: Vec<RowJson>,
-    /// Cursor of the next page; `null` at the end.
+    /// The cursor of the next page, or `null` on the last page.
     next: Option<Quantity<U256>>,
 }
 
@@ -41,18 +41,18 @@ struct DatabaseJson {
 struct RowJson {
     key: B256,
     value: Bytes,
-    /// By the table's columns.
+    /// The value decoded according to the table's columns.
     #[serde(skip_serializing_if = "Option::is_none")]
     fields: Option<Value>,
-    /// The slot that the row begins in, for `eth_getProof`.
+    /// The row's first storage slot, for use with `eth_getProof`.
     slot: B256,
 }
 
-/// Entries of a series.
+/// A page of a time series.
 #[derive(Serialize)]
 struct SeriesJson {
     entries: Vec<EntryJson>,
-    /// Cursor of the next page; `null` at the end.
+    /// The cursor of the next page, or `null` on the last page.
     next: Option<Quantity<U256>>,
 }
 
@@ -61,14 +61,14 @@ struct SeriesJson {
 struct EntryJson {
     time_ms: Quantity<u64>,
     value: Bytes,
-    /// The slot of the chunk that the entry is in, for `eth_getProof`.
+    /// The storage slot of the entry's chunk, for use with `eth_getProof`.
     slot: B256,
 }
 
-/// Which entries are asked for.
+/// The time range and the pagination of a series query.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-struct Range {
+struct SeriesRange {
     from_ms: Option<Number64>,
     to_ms: Option<Number64>,
     cursor: Option<Number>,
@@ -95,11 +95,18 @@ fn database(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
 
 fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let (database, series) = (hash(arguments, 0)?, hash(arguments, 1)?);
-    let range: Range = arguments.optional(2)?.unwrap_or_default();
+    let range: SeriesRange = arguments.optional(2)?.unwrap_or_default();
     let view = api.view(arguments.optional(3)?.unwrap_or(BlockId::LATEST))?;
-    let times_ms = (range.from_ms.map_or(0, |from| from.0), range.to_ms.map_or(u64::MAX, |to| to.0));
-    let page = (range.cursor.map_or(U256::ZERO, |cursor| cursor.0), range.newest_first);
-    let page = database_entries(api.spec(), view, (database, series), times_ms, page, DATABASE_ROWS_MAX)?;
+    let query = SeriesQuery {
+        database,
+        series,
+        from_ms: range.from_ms.map_or(0, |from| from.0),
+        to_ms: range.to_ms.map_or(u64::MAX, |to| to.0),
+        cursor: range.cursor.map_or(U256::ZERO, |cursor| cursor.0),
+        newest_first: range.newest_first,
+        limit: DATABASE_ROWS_MAX,
+    };
+    let page = database_entries(api.spec(), view, query)?;
     let entry =
         |entry: DatabaseEntry| EntryJson { time_ms: Quantity(entry.time_ms), value: entry.value, slot: entry.slot };
     json(&SeriesJson {
@@ -108,7 +115,8 @@ fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     })
 }
 
-/// What a row says, by the names of its columns. Numbers are decimal text: JSON's own end at 53 bits in most readers.
+/// Decodes a row into an object keyed by column name. Integers become decimal strings, because most JSON parsers keep
+/// only 53 bits.
 fn fields(columns: &[Column], row: &[u8]) -> Option<Value> {
     let values = Column::read_all(columns, row)?;
     let field = |(column, field): (&Column, ColumnValue)| {
@@ -117,7 +125,7 @@ fn fields(columns: &[Column], row: &[u8]) -> Option<Value> {
             ColumnValue::Int(number) => value!(number.to_string()),
             ColumnValue::Bytes(bytes) => value!(bytes),
             ColumnValue::Address(address) => value!(address),
-            ColumnValue::Bool(truth) => value!(truth),
+            ColumnValue::Bool(flag) => value!(flag),
             ColumnValue::String(text) => value!(text),
         };
         (column.name.clone(), field)

@@ -1,191 +1,194 @@
-//! [`RpcError`]: what a client is told, with the codes that wallets know from geth.
+//! The errors that the server returns, with the codes and messages that wallets expect from geth.
 use alloy_primitives::{B256, Bytes, U256};
 use jsonrpsee::types::ErrorObjectOwned;
 use pervade_evm_ext::{BlockError, ExecutionError, SimulationError, TraceError, TransactionRule};
 use pervade_storage::StorageError;
 use pervade_txpool::PoolError;
 
-/// Why a request is not answered with a result.
+/// An error response to a JSON-RPC request.
 #[derive(Debug, thiserror::Error)]
 pub enum RpcError {
     /// The parameters are not an array.
     #[error("non-array args")]
     ArgumentsNotArray,
-    /// An argument without default is not there.
+    /// A required argument is missing.
     #[error("missing value for required argument {index}")]
     MissingArgument {
-        /// Position, from zero.
+        /// The argument's zero-based index.
         index: usize,
     },
-    /// More arguments than the method has.
+    /// The call has more arguments than the method accepts.
     #[error("too many arguments, want at most {max}")]
     TooManyArguments {
-        /// What the method takes.
+        /// The maximum number of arguments.
         max: usize,
     },
-    /// An argument does not parse, or its parts contradict each other.
+    /// An argument cannot be parsed or is inconsistent.
     #[error("invalid argument {index}: {reason}")]
     InvalidArgument {
-        /// Position, from zero.
+        /// The argument's zero-based index.
         index: usize,
-        /// What is wrong with it.
+        /// The description of the problem.
         reason: String,
     },
-    /// Parameters that parse one by one, but make no sense.
+    /// The parameters are well-formed but invalid.
     #[error("{reason}")]
     InvalidParams {
-        /// What is wrong.
+        /// The description of the problem.
         reason: &'static str,
     },
-    /// No method of that name, or its namespace is not served here.
+    /// The method does not exist, or its namespace is not enabled.
     #[error("the method {method} does not exist/is not available")]
     MethodNotFound {
-        /// As the client spelt it.
+        /// The method name that the client sent.
         method: String,
     },
-    /// Subscriptions need a WebSocket.
+    /// The client tried to subscribe without a WebSocket.
     #[error("notifications not supported")]
     NotificationsUnsupported,
-    /// `eth_subscribe` or `pervade_subscribe` with a kind that does not exist.
+    /// The subscription type does not exist.
     #[error("no {kind:?} subscription in {namespace} namespace")]
     UnknownSubscription {
-        /// As the client spelt it.
+        /// The type that the client sent.
         kind: String,
-        /// Where it was looked for.
+        /// The namespace of the subscribe method.
         namespace: &'static str,
     },
-    /// No block of this number.
+    /// No block has this number.
     #[error("header not found")]
     HeaderNotFound,
-    /// No block of this hash.
+    /// No block has this hash.
     #[error("header for hash not found")]
     HashNotFound,
-    /// A log query names a block that does not exist.
+    /// A log query refers to a block that does not exist.
     #[error("unknown block")]
     UnknownBlock,
-    /// A query of observations while there is no index of them.
-    #[error("this node has no index of observations yet: it is built after a node's start, on chains with precompiles")]
+    /// The observation index is not available.
+    #[error(
+        "the observation index is not available yet; it is built after startup, on chains with Pervade's precompiles"
+    )]
     NotIndexed,
-    /// `eth_feeHistory` beyond the head.
+    /// `eth_feeHistory` was called for a block beyond the head.
     #[error("request beyond head block: requested {requested}, head {head}")]
     BeyondHead {
-        /// Newest block asked for.
+        /// The newest requested block.
         requested: u64,
-        /// Newest block there is.
+        /// The latest block.
         head: u64,
     },
-    /// The polling filter expired or never was.
+    /// The polling filter has expired or never existed.
     #[error("filter not found")]
     FilterNotFound,
-    /// `eth_getFilterLogs` of a filter for blocks or transactions.
+    /// `eth_getFilterLogs` was called for a block or transaction filter.
     #[error("filter is not a log filter")]
     NotALogFilter,
-    /// No transaction of this hash in a block.
+    /// No block contains a transaction with this hash.
     #[error("transaction not found")]
     TransactionNotFound,
-    /// Nothing ran in block 0.
+    /// The genesis block has no execution to trace.
     #[error("genesis is not traceable")]
     GenesisNotTraceable,
-    /// A trace that cannot be made.
+    /// Tracing failed.
     #[error("{error}")]
     Trace {
-        /// Why.
+        /// The underlying error.
         error: Box<TraceError>,
     },
     /// The node does not sign for this account.
     #[error("unknown account")]
     UnknownAccount,
-    /// A named limit of this server.
+    /// The request exceeds one of the server's limits.
     #[error("{what} limited to {limit}")]
     LimitExceeded {
-        /// What is limited.
+        /// The limited quantity, as the start of a sentence that ends in "is" or "are".
         what: &'static str,
-        /// To how much.
+        /// The value of the limit.
         limit: u64,
     },
-    /// The client holds as much of something as is free.
-    #[error("your share of {what} is used up: give some back, or try again later")]
-    ShareUsed {
-        /// Of what.
+    /// The client has used up its fair share of a resource.
+    #[error("per-client limit on {what} reached; release some or retry later")]
+    ClientLimitReached {
+        /// The name of the resource.
         what: &'static str,
     },
-    /// A log query over too many blocks.
+    /// A range query covers too many blocks.
     #[error("block range too large: at most {limit} blocks. Try with this block range [{first:#x}, {last:#x}]")]
     LogBlocks {
-        /// Blocks of one query.
+        /// The maximum number of blocks.
         limit: u64,
-        /// First block of the query.
+        /// The first block of the query.
         first: u64,
-        /// Last block of the part that can be asked for.
+        /// The last block of a range that would succeed.
         last: u64,
     },
-    /// A log query that finds too much. Indexers know these words of other nodes, and split the range by them.
+    /// A log query has too many results. Indexers recognize this wording from other nodes and split the range
+    /// accordingly.
     #[error("query returned more than {limit} {unit}. Try with this block range [{first:#x}, {last:#x}]")]
     LogResults {
-        /// Of one query.
+        /// The maximum per query.
         limit: u64,
-        /// What is counted.
+        /// The unit of the limit.
         unit: &'static str,
-        /// First block of the query.
+        /// The first block of the query.
         first: u64,
-        /// Last block of the part whose logs can be had at once.
+        /// The last block of a range that would succeed.
         last: u64,
     },
-    /// Too many heavy requests at once.
-    #[error("server is busy: too many requests under way, try again later")]
+    /// Too many heavy requests are waiting.
+    #[error("server is busy: too many pending requests, retry later")]
     Busy,
-    /// The transaction would cost more than the operator lets through.
+    /// The transaction's maximum fee exceeds the operator's cap.
     #[error("tx fee ({fee} wei) exceeds the configured cap ({cap} wei)")]
     FeeCap {
-        /// Gas limit times gas price.
+        /// The gas limit times the gas price, in wei.
         fee: U256,
-        /// `--rpc.txfeecap`.
+        /// The value of `--rpc.txfeecap`, in wei.
         cap: U256,
     },
-    /// The pool refused the transaction.
+    /// The transaction pool rejected the transaction.
     #[error(transparent)]
     Pool(#[from] PoolError),
-    /// EIP-7966: the transaction is in the pool, but in no block yet.
+    /// The transaction is in the pool but was not included in time (EIP-7966).
     #[error("the transaction was added to the pool but is not in a block after {waited_ms} ms")]
     SyncTimeout {
-        /// Of the transaction.
+        /// The transaction hash.
         hash: B256,
-        /// How long it was waited for.
+        /// The time that the server waited, in milliseconds.
         waited_ms: u64,
     },
     /// The call reverted.
     #[error("execution reverted{}", reason.as_ref().map(|r| format!(": {r}")).unwrap_or_default())]
     Reverted {
-        /// Decoded from the output, where it is `Error(string)` or `Panic(uint256)`.
+        /// The reason, if the revert data could be decoded.
         reason: Option<String>,
-        /// The output.
+        /// The revert data.
         output: Bytes,
     },
-    /// The call cannot be executed, or halted.
+    /// The call is invalid or halted.
     #[error("{reason}")]
     Execution {
-        /// In geth's words where it has some.
+        /// The message, which matches geth's where geth has an equivalent.
         reason: String,
     },
-    /// A simulation that cannot be made.
+    /// A simulation failed.
     #[error("{error}")]
     Simulation {
-        /// Why, in geth's words.
+        /// The underlying error, whose message matches geth's.
         error: Box<SimulationError>,
     },
-    /// The data directory does not answer.
+    /// A storage read failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A fault of this program.
+    /// The server has a bug.
     #[error("internal error: {reason}")]
     Internal {
-        /// What failed.
+        /// The description of the failure.
         reason: String,
     },
 }
 
 impl RpcError {
-    /// JSON-RPC error code.
+    /// Returns the JSON-RPC error code.
     pub fn code(&self) -> i32 {
         match self {
             Self::ArgumentsNotArray
@@ -195,13 +198,13 @@ impl RpcError {
             | Self::InvalidParams { .. } => -32602,
             Self::MethodNotFound { .. } | Self::NotificationsUnsupported | Self::UnknownSubscription { .. } => -32601,
             Self::LimitExceeded { .. }
-            | Self::ShareUsed { .. }
+            | Self::ClientLimitReached { .. }
             | Self::LogBlocks { .. }
             | Self::LogResults { .. }
             | Self::Busy => -32005,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
-            Self::Storage(StorageError::Pruned { .. } | StorageError::BlockNotKept { .. }) => 4444,
+            Self::Storage(StorageError::Pruned { .. } | StorageError::BlockPruned { .. }) => 4444,
             Self::Internal { .. } => -32603,
             Self::Simulation { error } => simulation_code(error),
             Self::Trace { error } => match **error {
@@ -215,14 +218,18 @@ impl RpcError {
         }
     }
 
-    /// For `MissingArgument` and the like: what is wrong with argument `index`.
+    /// Creates a [`Self::InvalidArgument`] error for the argument at `index`.
     pub(crate) fn argument(index: usize, reason: impl Into<String>) -> Self {
         Self::InvalidArgument { index, reason: reason.into() }
     }
 
-    /// A revert with its output decoded where it is one of Solidity's standard errors.
-    pub(crate) fn reverted(output: Bytes) -> Self {
-        Self::Reverted { reason: pervade_evm_ext::revert_reason(&output), output }
+    /// Creates a [`Self::Reverted`] error, and decodes the revert data if possible.
+    pub(crate) fn reverted(output: Bytes, diagnostic: Option<&str>) -> Self {
+        let reason = pervade_evm_ext::revert_reason(&output).map(|reason| match diagnostic {
+            Some(diagnostic) => format!("{reason} Details: {diagnostic}"),
+            None => reason,
+        });
+        Self::Reverted { reason, output }
     }
 
     fn data(&self) -> Option<String> {
@@ -234,7 +241,7 @@ impl RpcError {
     }
 }
 
-/// Codes of `eth_simulateV1` (Execution APIs).
+/// Returns the error code that the Execution APIs specify for `eth_simulateV1`.
 fn simulation_code(error: &SimulationError) -> i32 {
     match error {
         SimulationError::NumberOrder { .. } => -38020,
@@ -279,7 +286,7 @@ impl From<ExecutionError> for RpcError {
     fn from(error: ExecutionError) -> Self {
         match error {
             ExecutionError::Storage(error) => Self::Storage(error),
-            ExecutionError::Reverted { output } => Self::reverted(output),
+            ExecutionError::Reverted { output, diagnostic } => Self::reverted(output, diagnostic.as_deref()),
             other => Self::Execution { reason: other.to_string() },
         }
     }
@@ -287,14 +294,14 @@ impl From<ExecutionError> for RpcError {
 
 impl From<serde_json::Error> for RpcError {
     fn from(error: serde_json::Error) -> Self {
-        Self::Internal { reason: format!("cannot write the answer: {error}") }
+        Self::Internal { reason: format!("failed to serialize the response: {error}") }
     }
 }
 
 impl From<RpcError> for ErrorObjectOwned {
     fn from(error: RpcError) -> Self {
         let code = error.code();
-        // A simulated transaction that breaks a rule has this code too, and is the caller's fault.
+        // An invalid simulated transaction has the same code, but it is the caller's error and is not logged.
         if code == -32603 && !matches!(error, RpcError::Simulation { .. }) {
             tracing::error!(%error, "request failed");
         }
@@ -307,27 +314,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_revert_carries_its_reason_and_output() {
+    fn revert_includes_reason_and_data() {
         let error = RpcError::Reverted { reason: Some("assert(false)".into()), output: Bytes::from_static(&[1, 2]) };
         let object = ErrorObjectOwned::from(error);
         assert_eq!((object.code(), object.message()), (3, "execution reverted: assert(false)"));
         assert_eq!(object.data().unwrap().get(), "\"0x0102\"");
-        let silent = RpcError::Reverted { reason: None, output: Bytes::new() };
-        assert_eq!(silent.to_string(), "execution reverted");
+        let without_reason = RpcError::Reverted { reason: None, output: Bytes::new() };
+        assert_eq!(without_reason.to_string(), "execution reverted");
     }
 
     #[test]
-    fn a_sync_timeout_carries_the_hash() {
+    fn sync_timeout_includes_transaction_hash() {
         let object = ErrorObjectOwned::from(RpcError::SyncTimeout { hash: B256::repeat_byte(1), waited_ms: 5 });
         assert_eq!(object.code(), 4);
         assert_eq!(object.data().unwrap().get(), format!("\"{}\"", B256::repeat_byte(1)));
     }
 
     #[test]
-    fn pruned_state_is_told_apart_from_damage() {
+    fn pruned_and_corrupt_state_have_different_codes() {
         let pruned = RpcError::from(StorageError::Pruned { number: 1, first: 5, last: 9 });
         assert_eq!(pruned.code(), 4444);
-        let damaged = RpcError::from(StorageError::Damaged { column: "headers", reason: "short".into() });
-        assert_eq!(damaged.code(), -32603);
+        let corrupt = RpcError::from(StorageError::Corrupt { column: "headers", reason: "short".into() });
+        assert_eq!(corrupt.code(), -32603);
     }
 }

@@ -1,6 +1,6 @@
-//! Large answers go compressed to who accepts it: JSON full of hex digits shrinks to a fraction.
+//! Compresses large responses for clients that accept gzip. JSON with hex data compresses well.
 //!
-//! A body is compressed part by part while it is sent, so nothing is in memory twice, and others get their turn in between.
+//! A body is compressed in chunks while it is sent, so it is never in memory twice and other tasks can run in between.
 use crate::clients::{Caller, Exchange};
 use flate2::{Compression, write::GzEncoder};
 use hyper::{
@@ -20,12 +20,12 @@ use std::{
 };
 use tower::{Layer, Service};
 
-/// Shorter answers go as they are: sending them takes less time than compressing them.
+/// The minimum size of a compressed response. Sending a smaller one is faster than compressing it.
 const GZIP_BYTES_MIN: u64 = 8 * 1024;
-/// Bytes that are compressed in one go.
+/// The number of bytes that are compressed per poll.
 const PART_BYTES: usize = 32 * 1024;
 
-/// Compresses what a service answers.
+/// A layer that compresses a service's responses.
 #[derive(Clone, Copy)]
 pub(crate) struct GzipLayer;
 
@@ -37,7 +37,7 @@ impl<S> Layer<S> for GzipLayer {
     }
 }
 
-/// A service whose answers are compressed.
+/// A service that compresses its responses.
 #[derive(Clone)]
 pub(crate) struct Gzip<S>(S);
 
@@ -47,7 +47,7 @@ where
 {
     type Response = HttpResponse;
     type Error = BoxError;
-    type Future = Answer<S::Future>;
+    type Future = GzipFuture<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         self.0.poll_ready(context)
@@ -56,18 +56,18 @@ where
     fn call(&mut self, request: HttpRequest) -> Self::Future {
         let accepted = accepts_gzip(request.headers());
         let exchange = Caller::exchange(request.extensions());
-        Answer { response: self.0.call(request), accepted, exchange }
+        GzipFuture { response: self.0.call(request), accepted, exchange }
     }
 }
 
-/// An answer that is compressed when it comes.
-pub(crate) struct Answer<F> {
+/// A response future that compresses its output.
+pub(crate) struct GzipFuture<F> {
     response: F,
     accepted: bool,
     exchange: Option<Arc<Exchange>>,
 }
 
-impl<F> Future for Answer<F>
+impl<F> Future for GzipFuture<F>
 where
     F: Future<Output = Result<HttpResponse, BoxError>> + Unpin,
 {
@@ -82,45 +82,47 @@ where
         parts.headers.remove(CONTENT_LENGTH);
         parts.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         let encoder = Some(GzEncoder::new(Vec::new(), Compression::fast()));
-        let body = Compressed { plain, part: Bytes::new(), encoder, unsent: 0, exchange: self.exchange.take() };
+        let body = GzipBody { plain, part: Bytes::new(), encoder, unsent: 0, exchange: self.exchange.take() };
         Poll::Ready(Ok(HttpResponse::from_parts(parts, HttpBody::new(body))))
     }
 }
 
-/// Whether a request's headers allow gzip (RFC 9110, 12.5.3).
+/// Returns whether the request accepts gzip (RFC 9110, section 12.5.3).
 fn accepts_gzip(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
     accepted.split(',').any(|coding| {
         let mut parts = coding.split(';').map(str::trim);
         let is_gzip = parts.next() == Some("gzip");
-        let is_refused = |part: &str| part.strip_prefix("q=").is_some_and(|q| q.trim_matches(['0', '.']).is_empty());
-        is_gzip && !parts.any(is_refused)
+        let has_zero_weight =
+            |part: &str| part.strip_prefix("q=").is_some_and(|q| q.trim_matches(['0', '.']).is_empty());
+        is_gzip && !parts.any(has_zero_weight)
     })
 }
 
-struct Compressed {
+struct GzipBody {
     plain: HttpBody,
-    /// What came of it and is not compressed yet.
+    /// The input that has been read but not yet compressed.
     part: Bytes,
-    /// `None` at the end.
+    /// The encoder, or `None` after the stream has finished.
     encoder: Option<GzEncoder<Vec<u8>>>,
-    /// Bytes that went in and that nothing which came out stands for yet.
+    /// The number of input bytes that have not produced output yet.
     unsent: usize,
     exchange: Option<Arc<Exchange>>,
 }
 
-impl Compressed {
-    /// The client owes the answer as it was: what need not be sent is taken off.
+impl GzipBody {
+    /// Wraps compressed output in a frame. The client was charged for the uncompressed size, so the difference is
+    /// released.
     fn frame(&mut self, output: Vec<u8>) -> Frame<Bytes> {
         if let Some(exchange) = &self.exchange {
-            exchange.settle(self.unsent.saturating_sub(output.len()));
+            exchange.release_response(self.unsent.saturating_sub(output.len()));
         }
         self.unsent = 0;
         Frame::data(output.into())
     }
 }
 
-impl Body for Compressed {
+impl Body for GzipBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -129,7 +131,7 @@ impl Body for Compressed {
         let Some(encoder) = &mut this.encoder else { return Poll::Ready(None) };
         if this.part.is_empty() {
             match ready!(Pin::new(&mut this.plain).poll_frame(context)) {
-                // An answer has no trailers.
+                // Responses have no trailers.
                 Some(frame) => this.part = frame?.into_data().unwrap_or_default(),
                 None => {
                     let rest = this.encoder.take().map(GzEncoder::finish).transpose()?.unwrap_or_default();
@@ -137,12 +139,12 @@ impl Body for Compressed {
                 }
             }
         }
-        let now = this.part.split_to(this.part.len().min(PART_BYTES));
-        encoder.write_all(&now)?;
+        let chunk = this.part.split_to(this.part.len().min(PART_BYTES));
+        encoder.write_all(&chunk)?;
         let output = mem::take(encoder.get_mut());
-        this.unsent = this.unsent.saturating_add(now.len());
+        this.unsent = this.unsent.saturating_add(chunk.len());
         if output.is_empty() {
-            // The encoder keeps it for now. Others first, then the next part.
+            // The encoder has buffered the input. Yield to other tasks before the next chunk.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -155,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_accepts_gzip_gets_it() {
+    fn parses_accept_encoding() {
         let accepts = |value: &'static str| {
             accepts_gzip(&HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static(value))]))
         };

@@ -1,40 +1,41 @@
-//! [`Heavy`]: the place for work that would hold up the server's own threads: execution, proofs, log queries, historic
-//! reads, large blocks.
+//! Runs the work that would block the server's async threads: execution, proofs, log queries, historical reads and
+//! large blocks.
 use crate::{
     RpcError,
-    clients::{Caller, Turns},
-    threads::step_back_to_compute,
+    clients::{Caller, HeavyQueue},
+    threads::lower_priority_for_heavy_work,
 };
 use tokio::runtime::Handle;
 
-/// Runs closures on blocking threads, when their clients' turns come.
+/// An executor that runs closures on blocking threads, in the order of a fair queue.
 #[derive(Debug, Clone)]
 pub(crate) struct Heavy {
-    turns: Turns,
+    heavy_queue: HeavyQueue,
     threads: Handle,
 }
 
 impl Heavy {
-    /// On the blocking threads of the present runtime.
-    pub(crate) fn new(turns: Turns) -> Self {
-        Self { turns, threads: Handle::current() }
+    /// Creates an executor on the blocking threads of the current runtime.
+    pub(crate) fn new(heavy_queue: HeavyQueue) -> Self {
+        Self { heavy_queue, threads: Handle::current() }
     }
 
-    /// Runs `work` when it is the caller's turn; without one it is the node's own.
+    /// Runs `work` once the caller gets a permit. A call without a caller comes from the node itself.
     ///
     /// # Errors
-    /// [`RpcError::Busy`] when too many calls of the client are waiting; what `work` answers; a panic in it as
-    /// [`RpcError::Internal`].
+    /// Returns [`RpcError::Busy`] if too many of the client's calls are waiting, [`RpcError::Internal`] if `work`
+    /// panics, or the error of `work`.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         caller: Option<&Caller>,
         work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let turn = self.turns.next(caller).await?;
+        let permit = self.heavy_queue.next(caller).await?;
+        let span = tracing::Span::current();
         let done = self.threads.spawn_blocking(move || {
-            // Held by the thread, not by the request: a client that goes away does not free the place early.
-            let _turn = turn;
-            step_back_to_compute();
+            // The thread holds the permit, so a client that disconnects does not release it early.
+            let (_permit, _span) = (permit, span.entered());
+            lower_priority_for_heavy_work();
             work()
         });
         done.await.unwrap_or_else(|error| Err(RpcError::Internal { reason: error.to_string() }))
@@ -47,10 +48,10 @@ mod tests {
     use std::sync::mpsc;
 
     #[tokio::test]
-    async fn work_runs_up_to_the_limit_and_one_more_is_refused() {
-        let heavy = Heavy::new(Turns::new(1, 1));
+    async fn rejects_work_beyond_queue_limit() {
+        let heavy = Heavy::new(HeavyQueue::new(1, 1));
         let (open, gate) = mpsc::channel::<()>();
-        let (started, begun) = tokio::sync::oneshot::channel();
+        let (started, has_started) = tokio::sync::oneshot::channel();
         let first = tokio::spawn({
             let heavy = heavy.clone();
             async move {
@@ -62,11 +63,11 @@ mod tests {
                 heavy.run(None, work).await
             }
         });
-        begun.await.unwrap();
+        has_started.await.unwrap();
         let mut second = Box::pin(heavy.run(None, || Ok(2)));
         tokio::select! {
             biased;
-            _ = &mut second => panic!("ran beside the first"),
+            _ = &mut second => panic!("the second call must wait for the first"),
             () = std::future::ready(()) => {}
         }
         assert!(matches!(heavy.run(None, || Ok(3)).await, Err(RpcError::Busy)));
@@ -75,8 +76,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_an_internal_error() {
-        let answer: Result<(), _> = Heavy::new(Turns::new(1, 1)).run(None, || panic!("bug")).await;
-        assert!(matches!(answer, Err(RpcError::Internal { .. })));
+    async fn panic_becomes_internal_error() {
+        let result: Result<(), _> = Heavy::new(HeavyQueue::new(1, 1)).run(None, || panic!("bug")).await;
+        assert!(matches!(result, Err(RpcError::Internal { .. })));
     }
 }

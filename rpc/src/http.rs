@@ -1,8 +1,8 @@
-//! Before JSON-RPC: who may ask, and the plain pages for people and supervisors.
+//! The HTTP layer in front of JSON-RPC: access control, health probes and the explorer.
 use crate::{
     access::AccessLists,
     clients::{Caller, Clients, Connection, Exchange, UnknownKey},
-    page,
+    explorer,
 };
 use futures_util::future::Either;
 use jsonrpsee::{
@@ -18,30 +18,30 @@ use std::{
 use tower::{Layer, Service};
 use tower_http::cors::{AllowHeaders, AllowMethods, AllowOrigin, CorsLayer};
 
-/// What `GET /` says.
-const GREETING: &str = "This is a Pervade node. It answers JSON-RPC requests sent with POST.\n";
+/// The body of `GET /` if the explorer is disabled.
+const GREETING: &str = "This is a Pervade node. Send JSON-RPC requests with POST.\n";
 
-/// In lists of origins: pages of this machine, whatever their port.
-const LOCAL_PAGES: &str = "localhost";
+/// The entry in an origin list that matches this machine on any port.
+const LOCAL_ORIGINS: &str = "localhost";
 
-/// How a request came; set for WebSockets only.
+/// The transport of a request. The extension is set only for WebSockets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Transport {
-    /// Over a WebSocket.
+    /// A WebSocket.
     Ws,
 }
 
-/// A question to the node itself, answered with the reason if the answer is no.
+/// A health check, which returns the reason if it fails.
 #[derive(Clone)]
 pub struct Probe(Arc<dyn Fn() -> Result<(), String> + Send + Sync>);
 
 impl Probe {
-    /// Asks `check` every time. It must not block.
+    /// Creates a probe that calls `check` for every request. `check` must not block.
     pub fn new(check: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Self {
         Self(Arc::new(check))
     }
 
-    fn answer(&self) -> HttpResponse {
+    fn respond(&self) -> HttpResponse {
         match (self.0)() {
             Ok(()) => text(200, "ok\n".into()),
             Err(reason) => text(503, format!("{reason}\n")),
@@ -50,7 +50,7 @@ impl Probe {
 }
 
 impl Default for Probe {
-    /// Always yes.
+    /// Creates a probe that always passes.
     fn default() -> Self {
         Self::new(|| Ok(()))
     }
@@ -62,22 +62,22 @@ impl std::fmt::Debug for Probe {
     }
 }
 
-/// The rules of one listener.
+/// The access rules and probes of one listener.
 #[derive(Debug)]
 pub(crate) struct Access {
-    /// Hosts, origins, keys and proxies.
+    /// The allowed hosts, origins, API keys and proxies.
     pub(crate) lists: AccessLists,
-    /// `GET /health`.
+    /// The probe behind `GET /health`.
     pub(crate) health: Probe,
-    /// `GET /ready`.
+    /// The probe behind `GET /ready`.
     pub(crate) ready: Probe,
-    /// Who they are.
+    /// The client registry.
     pub(crate) clients: Clients,
-    /// Whether there is a page for browsers.
-    pub(crate) page: bool,
+    /// Whether to serve the explorer.
+    pub(crate) explorer: bool,
 }
 
-/// Puts [`Access`] before a service.
+/// A layer that applies [`Access`] to a service.
 #[derive(Clone)]
 pub(crate) struct AccessLayer(pub(crate) Arc<Access>);
 
@@ -89,7 +89,7 @@ impl<S> Layer<S> for AccessLayer {
     }
 }
 
-/// A service behind [`Access`].
+/// A service that is protected by [`Access`].
 #[derive(Clone)]
 pub(crate) struct Guarded<S> {
     inner: S,
@@ -109,7 +109,7 @@ where
     }
 
     fn call(&mut self, mut request: HttpRequest) -> Self::Future {
-        if let Some(response) = self.access.answer(&request) {
+        if let Some(response) = self.access.respond(&request) {
             return Either::Left(ready(Ok(response)));
         }
         match self.access.caller(&mut request) {
@@ -124,7 +124,8 @@ where
 }
 
 impl Access {
-    /// Who asks, if the request came through a listener. Takes the extensions that say so: each call of a batch copies all that stay.
+    /// Identifies the caller, if the request came through a listener. Removes the extensions that it uses, because each
+    /// call of a batch clones all remaining ones.
     fn caller(&self, request: &mut HttpRequest) -> Result<Option<Caller>, UnknownKey> {
         let extensions = request.extensions_mut();
         let (Some(connection), Some(exchange)) =
@@ -136,13 +137,13 @@ impl Access {
         Ok(Some(Caller::new(self.clients.client(client), connection, exchange)))
     }
 
-    /// The answer, unless the request is for JSON-RPC.
-    fn answer(&self, request: &HttpRequest) -> Option<HttpResponse> {
+    /// Returns the response if this layer handles the request, or `None` to pass it on to JSON-RPC.
+    fn respond(&self, request: &HttpRequest) -> Option<HttpResponse> {
         let upgrade = is_upgrade(request);
         let get = request.method() == "GET" && !upgrade;
         match request.uri().path() {
-            "/health" if get => return Some(self.health.answer()),
-            "/ready" if get => return Some(self.ready.answer()),
+            "/health" if get => return Some(self.health.respond()),
+            "/ready" if get => return Some(self.ready.respond()),
             _ => {}
         }
         if upgrade {
@@ -150,13 +151,14 @@ impl Access {
         }
         let host = header(request, "host").or_else(|| request.uri().host());
         if !is_host_allowed(&self.lists.get().vhosts, host) {
-            return Some(text(403, "invalid host specified: --http.vhosts lists the names that are not\n".into()));
+            return Some(text(403, "invalid host specified; add it to --http.vhosts to allow it\n".into()));
         }
-        let page = || page::file(request).filter(|_| self.page);
-        get.then(|| page().unwrap_or_else(|| text(200, GREETING.into())))
+        let file = || explorer::file(request).filter(|_| self.explorer);
+        get.then(|| file().unwrap_or_else(|| text(200, GREETING.into())))
     }
 
-    /// Browsers always name the page's origin, programs do not. Pages of this machine may ask if no others are named.
+    /// Returns whether an origin may open a WebSocket. Only browsers send an origin. If none are configured, local
+    /// origins are allowed.
     fn origin_allowed(&self, origin: Option<&str>) -> bool {
         let Some(origin) = origin else { return true };
         let lists = self.lists.get();
@@ -165,26 +167,28 @@ impl Access {
     }
 }
 
-/// Whether a request may be addressed to a host: one of these names (`*` for all), or any address as a number. Against DNS
-/// rebinding: a web page can point its own name at this machine, but not another's.
+/// Returns whether a request's host is one of `names` (`*` matches all) or an IP address.
+///
+/// This prevents DNS rebinding, in which a web page points its own host name at this machine.
 pub fn is_host_allowed(names: &[String], host: Option<&str>) -> bool {
     let Some(host) = host else { return true };
     let name = without_port(host);
     names.iter().any(|allowed| allowed == "*" || allowed.eq_ignore_ascii_case(name)) || name.parse::<IpAddr>().is_ok()
 }
 
-/// Whether a name of the settings is that of a page's origin: `*` of all, [`LOCAL_PAGES`] of those of this machine.
+/// Returns whether a configured entry matches an origin. `*` matches all origins, and [`LOCAL_ORIGINS`] matches local
+/// ones.
 fn covers(allowed: &str, origin: &str) -> bool {
-    allowed == "*" || (allowed == LOCAL_PAGES && is_local(origin)) || allowed.eq_ignore_ascii_case(origin)
+    allowed == "*" || (allowed == LOCAL_ORIGINS && is_local(origin)) || allowed.eq_ignore_ascii_case(origin)
 }
 
-/// Whether a page is of this machine, whatever its port.
+/// Returns whether an origin is on this machine, on any port.
 fn is_local(origin: &str) -> bool {
     let host = origin.split_once("://").map(|(_, host)| without_port(host));
-    host.is_some_and(|host| host == LOCAL_PAGES || host.parse().is_ok_and(|address: IpAddr| address.is_loopback()))
+    host.is_some_and(|host| host == LOCAL_ORIGINS || host.parse().is_ok_and(|address: IpAddr| address.is_loopback()))
 }
 
-/// A host as a URL names it, without port and without the brackets of IPv6.
+/// Strips the port and the IPv6 brackets from a host.
 fn without_port(host: &str) -> &str {
     match host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((address, port)) if port.is_empty() || port.starts_with(':') => address,
@@ -211,7 +215,7 @@ fn text(status: u16, body: String) -> HttpResponse {
     HttpResponse::from_parts(parts, body)
 }
 
-/// CORS headers for web pages of the origins that are allowed when they ask.
+/// Returns a CORS layer that checks each request against the current list of origins.
 pub(crate) fn cors(lists: AccessLists) -> CorsLayer {
     let allowed = AllowOrigin::predicate(move |origin, _| {
         let lists = lists.get();
@@ -233,7 +237,7 @@ mod tests {
             health: Probe::default(),
             ready: Probe::new(|| Err("starting".into())),
             clients: Clients::new(&RpcLimits::default()),
-            page: false,
+            explorer: false,
         }
     }
 
@@ -249,11 +253,11 @@ mod tests {
     }
 
     fn status(access: &Access, request: &HttpRequest) -> Option<u16> {
-        access.answer(request).map(|response| response.status().as_u16())
+        access.respond(request).map(|response| response.status().as_u16())
     }
 
     #[test]
-    fn only_known_hosts_and_addresses_may_be_asked() {
+    fn allows_only_listed_hosts_and_ip_addresses() {
         let access = access(&["localhost", "node.example"], &[]);
         let post = |host| status(&access, &request("POST", "/", &[("host", host)]));
         for good in ["localhost", "LOCALHOST:8545", "node.example:1", "127.0.0.1:8545", "[::1]:8545", "10.0.0.1"] {
@@ -268,16 +272,16 @@ mod tests {
     }
 
     #[test]
-    fn lists_can_be_replaced_while_requests_come() {
+    fn replaces_access_lists_at_run_time() {
         let access = access(&["localhost"], &[]);
-        let asked = request("POST", "/", &[("host", "node.example")]);
-        assert_eq!(status(&access, &asked), Some(403));
+        let post = request("POST", "/", &[("host", "node.example")]);
+        assert_eq!(status(&access, &post), Some(403));
         access.lists.replace(&RpcConfig { http_vhosts: vec!["node.example".into()], ..RpcConfig::default() });
-        assert_eq!(status(&access, &asked), None);
+        assert_eq!(status(&access, &post), None);
     }
 
     #[test]
-    fn pages_for_people_and_supervisors() {
+    fn serves_probes_and_greeting() {
         let access = access(&["localhost"], &[]);
         assert_eq!(status(&access, &request("GET", "/health", &[("host", "any.example")])), Some(200));
         assert_eq!(status(&access, &request("GET", "/ready", &[])), Some(503));
@@ -286,18 +290,19 @@ mod tests {
     }
 
     #[test]
-    fn web_pages_need_an_allowed_origin_for_a_websocket() {
+    fn websocket_requires_allowed_origin() {
         let upgrade = [("connection", "Upgrade"), ("upgrade", "websocket")];
         let from = |access: &Access, origin: &str| {
             status(access, &request("GET", "/", &[&upgrade[..], &[("origin", origin)]].concat()))
         };
         let (none, one) = (access(&[], &[]), access(&[], &["https://a.example"]));
         let local = access(&[], &["https://a.example", "localhost"]);
-        for page in ["http://localhost:3000", "http://127.0.0.1:8080", "http://[::1]", "https://a.example"] {
-            assert_eq!(from(&local, page), None, "{page}");
+        for origin in ["http://localhost:3000", "http://127.0.0.1:8080", "http://[::1]", "https://a.example"] {
+            assert_eq!(from(&local, origin), None, "{origin}");
         }
-        for page in ["http://localhost.evil.example", "http://127.0.0.1.evil.example", "null", "https://a.example:1"] {
-            assert_eq!(from(&local, page), Some(403), "{page}");
+        for origin in ["http://localhost.evil.example", "http://127.0.0.1.evil.example", "null", "https://a.example:1"]
+        {
+            assert_eq!(from(&local, origin), Some(403), "{origin}");
         }
         assert_eq!(status(&none, &request("GET", "/", &upgrade)), None);
         assert_eq!(from(&none, "http://localhost:3000"), None);

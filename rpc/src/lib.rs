@@ -1,26 +1,29 @@
-//! JSON-RPC over HTTP and WebSocket: the methods that wallets, explorers and libraries expect of an Ethereum node.
+//! The JSON-RPC server. It serves the standard Ethereum methods and Pervade's own over HTTP, WebSocket and IPC.
 //!
 //! ```text
-//!  TCP ─> clients (who may have how many sockets)
-//!           └> http (hosts, origins, CORS, /health, /ready, the page for browsers)
-//!                └> gzip (large answers) ─> cbor (for devices) ─> jsonrpsee (bodies, batches, WebSockets)
-//!                     └> middleware (is it served here, metrics, batches side by side)
+//!  TCP ─> clients (per-client connection limits)
+//!           └> http (hosts, origins, CORS, /health, /ready, explorer)
+//!                └> gzip (large responses) ─> cbor (for devices) ─> jsonrpsee (bodies, batches, WebSockets)
+//!                     └> middleware (namespace checks, metrics, tracing, concurrent batches)
 //!                          └> eth/*  net  web3  txpool  pervade ──> convert ──> JSON
-//!                               │ light: at once      │ heavy: bounded blocking threads
+//!                               │ light: inline       │ heavy: bounded blocking threads
 //!                               └──────────> storage, txpool, evm-ext
 //! ```
 //!
-//! Programs of the node's own user have a socket file (ipc), and there `admin`.
+//! The `admin` namespace is available only over IPC. The response types that clients share are in `pervade-rpc-types`.
 //!
-//! Invariants:
-//! - a transaction hash is answered only after the pool has the transaction on disk, a block or receipt only after
-//!   storage has it there;
-//! - `latest`, `safe` and `finalized` are one block, since blocks are final; nothing is ever `removed`;
-//! - every request, answer, queue and wait has a limit in [`limits`];
-//! - no input makes a handler panic: what does not parse is an error with geth's code.
+//! # Invariants
 //!
-//! Not here: execution (`pervade-evm-ext`), admission of transactions (`pervade-txpool`), and keys, but for those of a
-//! development network, which everybody knows.
+//! - A transaction hash is returned only after the transaction is durable in the pool. A block or receipt is returned
+//!   only after it is durable in storage.
+//! - Blocks are final, so `latest`, `safe` and `finalized` are the same block, and a log is never `removed`.
+//! - Every request, response, queue and wait has a limit in [`limits`].
+//! - No input can make a handler panic. Invalid input returns an error with geth's code.
+//!
+//! # Non-goals
+//!
+//! This crate does not execute transactions (`pervade-evm-ext`) or decide which ones to admit (`pervade-txpool`). It
+//! holds no account keys, except for the well-known keys of a development network.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 mod access;
 mod admin;
@@ -37,6 +40,7 @@ mod database;
 mod debug;
 mod errors;
 mod eth;
+mod explorer;
 mod filters;
 mod gateway;
 mod gzip;
@@ -53,7 +57,6 @@ mod modules;
 mod net;
 mod observations;
 mod otterscan;
-mod page;
 mod params;
 mod pervade;
 mod receipt_proof;
@@ -73,8 +76,8 @@ pub use access::AccessLists;
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{
-    AnswerBoard, GatewayView, NetworkAnswer, NetworkControl, ObservedBlock, OperatorControl, PeerConnection, Reloaded,
-    RpcContext,
+    CommandFuture, GatewayResponseStore, GatewayView, NetworkControl, ObservedBlock, OperatorControl, PeerConnection,
+    Reloaded, RpcContext,
 };
 pub use errors::RpcError;
 pub use http::{Probe, is_host_allowed};

@@ -1,120 +1,128 @@
-//! Every bound of the servers, with its default and the reason for it.
+//! The limits of the servers, with their default values and rationale.
 use alloy_primitives::U256;
 use std::time::Duration;
 
-/// Bytes of a request body: a batch of a thousand transfers takes 300 kB, the largest transaction that a pool takes 256 kB as hex.
+/// The maximum size of a request body. A batch of 1,000 transfers is 300 kB, and the largest transaction is 256 kB in
+/// hex.
 pub const REQUEST_BYTES_MAX: u32 = 5 * 1024 * 1024;
-/// Bytes of a response or of a whole batch's responses: all receipts of a block with 100,000 transfers fit.
+/// The maximum size of a response or a batch response. It fits all receipts of a block with 100,000 transfers.
 pub const RESPONSE_BYTES_MAX: u32 = 160 * 1024 * 1024;
-/// Bytes of a request in CBOR: the largest transaction that a pool takes. It is in memory in several forms at once.
+/// The maximum size of a CBOR request. It fits the largest transaction, and is low because the request is held in
+/// several forms.
 pub const CBOR_REQUEST_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of an answer, in JSON, that goes as CBOR: more than a small device can hold. It is translated in one go.
-pub const CBOR_ANSWER_BYTES_MAX: u64 = 1024 * 1024;
-/// Lists and objects of such an answer that are inside each other: `serde_json` reads no more.
-pub const CBOR_ANSWER_LEVELS_MAX: u64 = 127;
-/// Bytes of the logs of one query, unless they are of one block: twenty thousand of token transfers fit.
+/// The maximum size of a CBOR response, measured as JSON. It is translated in one step, and small devices cannot hold
+/// more.
+pub const CBOR_RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
+/// The maximum nesting depth of a CBOR response, which is the recursion limit of `serde_json`.
+pub const CBOR_RESPONSE_DEPTH_MAX: u64 = 127;
+/// The maximum size of the logs of one query, unless they are all in one block. It fits 20,000 token transfers.
 pub const LOG_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Calls of one batch.
+/// The maximum number of calls in a batch.
 pub const BATCH_ENTRIES_MAX: u32 = 1_000;
-/// Calls of one batch that run at the same time: enough for them to share one sync of the journal.
+/// The number of calls of a batch that run concurrently. It is enough for them to share one journal sync.
 pub const BATCH_CONCURRENCY: usize = 256;
-/// Sockets of all clients; one client alone gets half. Where the process may have few files there are fewer.
+/// The maximum number of sockets for all clients. One client gets at most half. A low file descriptor limit reduces it.
 pub const CONNECTIONS_MAX: u32 = 1_000;
-/// A socket that has no call under way and moves no byte for so long is closed. WebSockets are pinged twice meanwhile.
+/// The time after which a socket without calls or traffic is closed. WebSockets are pinged twice in this time.
 pub const IDLE_TIME_MAX: Duration = Duration::from_secs(75);
-/// Bytes of requests that are being read or answered, of all clients.
+/// The maximum memory for requests that are being read or handled, for all clients, in bytes.
 pub const REQUESTS_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Bytes of answers that clients have not taken yet, of all clients. One that has its share gets no further heavy answer
-/// until it takes some.
-pub const ANSWERS_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Calls that wait for a block, of all clients.
+/// The maximum memory for unread responses, for all clients, in bytes. When a client reaches its share, its heavy calls
+/// block until it reads.
+pub const UNREAD_RESPONSES_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The maximum number of calls that wait for a block, for all clients.
 pub const WAITS_MAX: usize = 1_024;
-/// Subscriptions of all clients.
+/// The maximum number of subscriptions, for all clients.
 pub const SUBSCRIPTIONS_MAX: usize = 4_096;
-/// Messages that wait for a slow WebSocket reader before its subscriptions are dropped.
+/// The number of messages that can be queued for a slow WebSocket reader.
 pub const WS_MESSAGES_MAX: u32 = 64;
-/// Time a full WebSocket connection is given before a subscription on it is dropped.
+/// The time for which a WebSocket's queue can be full before a subscription on it is dropped.
 pub const WS_SEND_TIME_MAX: Duration = Duration::from_secs(10);
-/// Blocks that a subscription may be behind: as many as the node keeps for it. What it still has to tell of an older one is not kept either.
+/// The number of blocks by which a subscription can lag, which is the number that the node buffers. Older blocks are
+/// not retained.
 pub const SUBSCRIPTION_BLOCKS_MAX: usize = 64;
-/// Polling filters of all clients.
+/// The maximum number of polling filters, for all clients.
 pub const FILTERS_MAX: usize = 10_000;
-/// Bytes of all polling filters: a hundred with as many addresses and topics as one may have.
+/// The maximum memory for all polling filters, in bytes. It fits 100 filters of the maximum size.
 pub const FILTERS_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// A polling filter that nobody asked for so long is removed.
+/// The time after which a filter that is not polled is removed.
 pub const FILTER_IDLE_MAX: Duration = Duration::from_secs(5 * 60);
-/// Blocks of one `eth_getLogs`.
+/// The maximum number of blocks in one `eth_getLogs` query.
 pub const LOG_BLOCKS_MAX: u64 = 100_000;
-/// Logs of one `eth_getLogs`.
+/// The maximum number of logs in one `eth_getLogs` response.
 pub const LOG_RESULTS_MAX: usize = 20_000;
-/// Addresses of one log filter.
+/// The maximum number of addresses in a log filter.
 pub const LOG_ADDRESSES_MAX: usize = 1_000;
-/// Alternatives at one topic position of a log filter.
+/// The maximum number of alternatives per topic position in a log filter.
 pub const LOG_TOPICS_MAX: usize = 1_000;
-/// Topic positions: the EVM has LOG0 to LOG4.
+/// The number of topic positions. The EVM has `LOG0` to `LOG4`.
 pub const TOPIC_POSITIONS: usize = 4;
-/// Blocks that the log index names at once while `eth_getLogs` walks them.
+/// The number of matching blocks that `eth_getLogs` reads from the log index at a time.
 pub const LOG_INDEX_PAGE: usize = 1_024;
-/// Blocks that the log index is asked about at once: in between `eth_getLogs` looks at the time.
+/// The size of the block range in one log index lookup. `eth_getLogs` checks its timeout between lookups.
 pub const LOG_INDEX_BLOCKS: u64 = 8_192;
-/// Gas of one call or estimate (`--rpc.gascap`).
+/// The maximum gas of a call or estimate (`--rpc.gascap`).
 pub const CALL_GAS_MAX: u64 = 50_000_000;
-/// Time of one call or estimate (`--rpc.evmtimeout`).
+/// The timeout of a call or estimate (`--rpc.evmtimeout`).
 pub const CALL_TIME_MAX: Duration = Duration::from_secs(5);
-/// Fee of a submitted transaction, wei (`--rpc.txfeecap`); zero for none.
+/// The maximum fee of a submitted transaction, in wei (`--rpc.txfeecap`). Zero disables the cap.
 pub const TRANSACTION_FEE_MAX: U256 = U256::from_limbs([1_000_000_000_000_000_000, 0, 0, 0]);
-/// Heavy requests (calls, estimates, proofs, log queries, historic reads) that run at the same time, for each processor: a
-/// quarter is for one connection, which so can use all.
+/// The number of concurrent heavy requests (calls, estimates, proofs, log queries, historical reads) per CPU core. One
+/// connection can get a quarter of the total, which lets it use every core.
 pub const HEAVY_RUNNING_PER_PROCESSOR: usize = 4;
-/// Heavy requests that wait for their turn; more are refused. A batch has up to [`BATCH_CONCURRENCY`] waiting.
+/// The maximum number of queued heavy requests. Further ones are rejected. One batch queues up to
+/// [`BATCH_CONCURRENCY`].
 pub const HEAVY_WAITING_MAX: usize = 4_096;
-/// Blocks of one `eth_feeHistory`.
+/// The maximum number of blocks in one `eth_feeHistory` query.
 pub const FEE_HISTORY_BLOCKS_MAX: u64 = 1_024;
-/// Percentiles of one `eth_feeHistory`.
+/// The maximum number of percentiles in one `eth_feeHistory` query.
 pub const FEE_HISTORY_PERCENTILES_MAX: usize = 100;
-/// Slots of one `eth_getProof` or `eth_getStorageValues`.
+/// The maximum number of slots in one `eth_getProof` or `eth_getStorageValues` query.
 pub const SLOTS_MAX: usize = 1_024;
-/// Accounts in one answer of `debug_accountRange`, as in geth.
+/// The maximum number of accounts in one `debug_accountRange` response, as in geth.
 pub const ACCOUNTS_MAX: usize = 256;
-/// Rows in one answer about a table: values of 24 KiB each stay within the largest answer.
+/// The maximum number of table rows per response. Even rows of 24 KiB stay within the response size limit.
 pub const DATABASE_ROWS_MAX: usize = 128;
-/// Observations in one answer: each has a raw log or call of some kilobytes at most beside it.
+/// The maximum number of observations per response. Each includes its raw log or call, which can be several kilobytes.
 pub const OBSERVATIONS_MAX: usize = 256;
-/// Values of one criterion of a filter of observations: each is a place in the index that is read side by side with the others.
+/// The maximum number of values per criterion in an observation filter. Each needs its own index iterator.
 pub const OBSERVATION_VALUES_MAX: usize = 64;
-/// How long a question waits for the index, which follows the head by milliseconds; then it is answered from what there is.
+/// The time that a query waits for the observation index, which normally lags by milliseconds. After that, it returns
+/// what is indexed.
 pub const OBSERVATION_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Calls of one simulation, in all its blocks: what a block of plain transfers holds. Gas and time are limited besides.
+/// The maximum number of calls in all blocks of a simulation, which is about one block of transfers. Gas and time are
+/// also limited.
 pub const SIMULATED_CALLS_MAX: usize = 2_048;
-/// Bytes that all calls of a simulation return together: more than one call can.
+/// The maximum total output of all calls of a simulation, in bytes. It is more than a single call can return.
 pub const SIMULATED_OUTPUT_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Bytes of what `txpool_content` tells at once: some thirty thousand transfers.
+/// The maximum size of a `txpool_content` response, in bytes. It fits about 30,000 transfers.
 pub const POOL_CONTENT_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Accounts in the state overrides of one call, and slots of one of them.
+/// The maximum number of accounts in the state overrides of a call, and of slots per account.
 pub const OVERRIDES_MAX: usize = 4_096;
-/// How long `eth_sendRawTransactionSync` waits if the caller does not say.
+/// The default timeout of `eth_sendRawTransactionSync`.
 pub const SYNC_TIME_DEFAULT: Duration = Duration::from_secs(20);
-/// How long `eth_sendRawTransactionSync` waits at most.
+/// The maximum timeout of `eth_sendRawTransactionSync`.
 pub const SYNC_TIME_MAX: Duration = Duration::from_secs(60);
-/// How long `eth_getTransactionReceipt` waits for a transaction that can be in the next block: some blocks.
+/// The time that `eth_getTransactionReceipt` waits for a pending transaction. It covers a few blocks.
 pub const RECEIPT_TIME_MAX: Duration = Duration::from_secs(2);
-/// Requests that wait so, of all clients; those beyond a client's share are answered at once.
+/// The maximum number of waiting receipt requests, for all clients. Requests beyond a client's share return
+/// immediately.
 pub const RECEIPTS_WAITING_MAX: usize = 4_096;
-/// Blocks of one `trace_filter`: each is executed.
+/// The maximum number of blocks in one `trace_filter` query. Each block is re-executed.
 pub const TRACE_BLOCKS_MAX: u64 = 1_000;
-/// Calls in one answer of `trace_filter`, unless they are of one block.
+/// The maximum number of calls in one `trace_filter` response, unless they are all in one block.
 pub const TRACE_RESULTS_MAX: u64 = 20_000;
-/// Transactions of an account in one answer to Otterscan, beside the rest of a block.
+/// The maximum page size of an Otterscan search. A page can be larger, because blocks are not split.
 pub const OTTERSCAN_PAGE_MAX: usize = 100;
-/// Bytes that `web3_sha3` hashes.
+/// The maximum input size of `web3_sha3`, in bytes.
 pub const SHA3_BYTES_MAX: usize = 1024 * 1024;
-/// How long a stopping server waits for requests under way.
+/// The time that the server waits for in-flight requests during shutdown.
 pub const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Clients at the socket file at the same time; more wait.
+/// The maximum number of concurrent IPC connections. Further connections wait.
 pub const IPC_CONNECTIONS_MAX: usize = 64;
 
-/// The limits that an operator may turn.
+/// The configurable limits.
 #[derive(Debug, Clone)]
 pub struct RpcLimits {
     /// See [`REQUEST_BYTES_MAX`].
@@ -131,11 +139,11 @@ pub struct RpcLimits {
     pub subscriptions_max: usize,
     /// See [`REQUESTS_BYTES_MAX`].
     pub requests_bytes_max: usize,
-    /// See [`ANSWERS_BYTES_MAX`].
-    pub answers_bytes_max: usize,
+    /// See [`UNREAD_RESPONSES_BYTES_MAX`].
+    pub unread_responses_bytes_max: usize,
     /// See [`WAITS_MAX`].
     pub waits_max: usize,
-    /// See [`WS_MESSAGES_MAX`]; at least 1.
+    /// See [`WS_MESSAGES_MAX`]. It must be at least 1.
     pub ws_messages_max: u32,
     /// See [`WS_SEND_TIME_MAX`].
     pub ws_send_time_max: Duration,
@@ -177,7 +185,7 @@ impl Default for RpcLimits {
             idle_time_max: IDLE_TIME_MAX,
             subscriptions_max: SUBSCRIPTIONS_MAX,
             requests_bytes_max: REQUESTS_BYTES_MAX,
-            answers_bytes_max: ANSWERS_BYTES_MAX,
+            unread_responses_bytes_max: UNREAD_RESPONSES_BYTES_MAX,
             waits_max: WAITS_MAX,
             ws_messages_max: WS_MESSAGES_MAX,
             ws_send_time_max: WS_SEND_TIME_MAX,

@@ -1,4 +1,4 @@
-//! [`LogQuery`]: what `eth_getLogs`, log filters and log subscriptions ask for.
+//! The log filter that `eth_getLogs`, polling filters and log subscriptions share.
 use crate::{
     RpcError,
     block_id::BlockNumber,
@@ -9,21 +9,21 @@ use alloy_primitives::{Address, B256, Bloom, BloomInput, Log};
 use pervade_storage::LogFilter;
 use serde::{Deserialize, de::IgnoredAny};
 
-/// Blocks of a query.
+/// The blocks that a query covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Blocks {
-    /// One block.
+    /// A single block, by hash.
     Hash(B256),
-    /// From the first to the second, both included; the head by default.
+    /// An inclusive range. A missing bound means the head.
     Range(Option<BlockNumber>, Option<BlockNumber>),
 }
 
-/// A checked log filter.
+/// A validated log filter.
 #[derive(Debug, Clone)]
 pub(crate) struct LogQuery {
-    /// Where to look.
+    /// The blocks to search.
     pub(crate) blocks: Blocks,
-    /// What to look for.
+    /// The addresses and topics to match.
     pub(crate) filter: LogFilter,
 }
 
@@ -42,29 +42,29 @@ pub(crate) struct LogArguments {
 enum OneOrMany<T> {
     Many(Vec<T>),
     One(T),
-    // Told apart from the others only so that the error names the field.
+    // This variant exists only so that the error can name the field.
     Other(IgnoredAny),
 }
 
 impl LogQuery {
-    /// Checks the arguments.
+    /// Validates the arguments.
     ///
     /// # Errors
-    /// Contradicting blocks, malformed addresses or topics, or more of them than the limits allow.
+    /// Returns an error if both a hash and a range are given, or if the addresses or topics are malformed or too many.
     pub(crate) fn new(arguments: LogArguments) -> Result<Self, RpcError> {
-        let refuse = |reason| Err(RpcError::argument(0, reason));
+        let reject = |reason| Err(RpcError::argument(0, reason));
         let blocks = match (arguments.block_hash, arguments.from_block, arguments.to_block) {
             (Some(hash), None, None) => Blocks::Hash(hash.into()),
             (None, from, to) => Blocks::Range(from, to),
             _ => {
-                return refuse("cannot specify both BlockHash and FromBlock/ToBlock, choose one or the other");
+                return reject("cannot specify both BlockHash and FromBlock/ToBlock, choose one or the other");
             }
         };
         let addresses = match arguments.address {
             None => Vec::new(),
             Some(OneOrMany::One(address)) => vec![address.into()],
             Some(OneOrMany::Many(addresses)) => addresses.into_iter().map(Address::from).collect(),
-            Some(OneOrMany::Other(_)) => return refuse("invalid address"),
+            Some(OneOrMany::Other(_)) => return reject("invalid address"),
         };
         if addresses.len() > LOG_ADDRESSES_MAX {
             return Err(RpcError::InvalidParams { reason: "exceed max addresses or topics per search position" });
@@ -77,26 +77,26 @@ impl LogQuery {
         Ok(Self { blocks, filter: LogFilter { addresses, topics } })
     }
 
-    /// Over the whole chain.
+    /// Creates a query without a block range.
     pub(crate) const fn over_all(filter: LogFilter) -> Self {
         Self { blocks: Blocks::Range(None, None), filter }
     }
 
-    /// Bytes that its addresses and topics take.
+    /// Returns the heap memory of the addresses and topics, in bytes.
     pub(crate) fn heap_bytes(&self) -> usize {
         let LogFilter { addresses, topics } = &self.filter;
-        let words = topics.iter().map(Vec::capacity).fold(0, usize::saturating_add);
+        let topic_count = topics.iter().map(Vec::capacity).fold(0, usize::saturating_add);
         let lists = topics.capacity().saturating_mul(size_of::<Vec<B256>>());
         let addresses = addresses.capacity().saturating_mul(size_of::<Address>());
-        words.saturating_mul(size_of::<B256>()).saturating_add(lists).saturating_add(addresses)
+        topic_count.saturating_mul(size_of::<B256>()).saturating_add(lists).saturating_add(addresses)
     }
 
-    /// Whether it is about certain blocks.
+    /// Returns whether the query specifies a block hash or range.
     pub(crate) fn names_blocks(&self) -> bool {
         self.blocks != Blocks::Range(None, None)
     }
 
-    /// Whether a log matches, wherever it is.
+    /// Returns whether a log matches, regardless of its block.
     pub(crate) fn matches(&self, log: &Log) -> bool {
         let LogFilter { addresses, topics } = &self.filter;
         (addresses.is_empty() || addresses.contains(&log.address))
@@ -104,16 +104,16 @@ impl LogQuery {
             && topics.iter().zip(log.topics()).all(|(any, topic)| any.is_empty() || any.contains(topic))
     }
 
-    /// Whether a block with this bloom filter can hold a matching log.
+    /// Returns whether a block with this bloom filter can contain a matching log.
     pub(crate) fn can_match(&self, bloom: &Bloom) -> bool {
-        let holds = |bytes: &[u8]| bloom.contains_input(BloomInput::Raw(bytes));
+        let contains = |bytes: &[u8]| bloom.contains_input(BloomInput::Raw(bytes));
         let LogFilter { addresses, topics } = &self.filter;
-        (addresses.is_empty() || addresses.iter().any(|address| holds(address.as_slice())))
-            && topics.iter().all(|any| any.is_empty() || any.iter().any(|topic| holds(topic.as_slice())))
+        (addresses.is_empty() || addresses.iter().any(|address| contains(address.as_slice())))
+            && topics.iter().all(|any| any.is_empty() || any.iter().any(|topic| contains(topic.as_slice())))
     }
 
-    /// The part of `first..=last` that is asked for. Tags other than `earliest` bound nothing: they mean the head, and
-    /// this is asked of heads.
+    /// Returns the part of `first..=last` that the query covers. Tags other than `earliest` are unbounded, because they
+    /// mean the head and the caller is processing new heads.
     pub(crate) fn clamp(&self, first: u64, last: u64) -> Option<(u64, u64)> {
         let Blocks::Range(from, to) = self.blocks else { return None };
         let lower = match from {
@@ -130,7 +130,7 @@ impl LogQuery {
     }
 }
 
-/// The topics that may stand at one position; none for any.
+/// Returns the topics that match at one position. An empty list matches any topic.
 fn alternatives(position: Option<OneOrMany<Option<Fixed<32>>>>) -> Result<Vec<B256>, RpcError> {
     let topics = match position {
         None => return Ok(Vec::new()),
@@ -141,7 +141,7 @@ fn alternatives(position: Option<OneOrMany<Option<Fixed<32>>>>) -> Result<Vec<B2
     if topics.len() > LOG_TOPICS_MAX {
         return Err(RpcError::InvalidParams { reason: "exceed max addresses or topics per search position" });
     }
-    // A null among the alternatives allows everything.
+    // A `null` among the alternatives matches any topic.
     Ok(topics.into_iter().map(|topic| topic.map(B256::from)).collect::<Option<Vec<_>>>().unwrap_or_default())
 }
 
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_are_and_alternatives_are_or() {
+    fn requires_all_positions_and_any_alternative() {
         let query = query(&format!("{{\"topics\":[[{},{}],null,{}]}}", topic(1), topic(2), topic(3))).unwrap();
         assert!(query.matches(&log(9, &[2, 7, 3])));
         assert!(query.matches(&log(9, &[1, 8, 3, 4])));
@@ -181,7 +181,7 @@ mod tests {
         let open = query(&format!("{{\"address\":[],\"topics\":[[],[null,{}]]}}", topic(1))).unwrap();
         assert!(open.matches(&log(1, &[5, 6])));
         assert!(query("{\"address\":null,\"topics\":null}").unwrap().matches(&log(1, &[])));
-        // A position that allows everything still has to be there.
+        // A wildcard position must still be present in the log.
         assert!(!open.matches(&log(1, &[5])));
     }
 
@@ -192,8 +192,8 @@ mod tests {
     }
 
     #[test]
-    fn malformed_parts_are_refused() {
-        for wrong in [
+    fn rejects_malformed_filters() {
+        for invalid in [
             "{\"address\":\"0x12\"}",
             "{\"address\":5}",
             "{\"topics\":\"0x1\"}",
@@ -201,7 +201,7 @@ mod tests {
             "{\"topics\":[null,null,null,null,null]}",
             "{\"fromBlock\":\"soon\"}",
         ] {
-            assert_eq!(query(wrong).unwrap_err().code(), -32602, "{wrong}");
+            assert_eq!(query(invalid).unwrap_err().code(), -32602, "{invalid}");
         }
     }
 

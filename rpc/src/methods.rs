@@ -1,11 +1,11 @@
-//! The list of all methods, for the servers and for the reference.
+//! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
     admin, api::Module, browse, database, debug, eth, gateway, modules, net, observations, otterscan, pervade,
     receipt_proof, subscribe, testing, things, trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
-/// All methods there are.
+/// Registers every method.
 pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     let mut module = Module::default();
     admin::register(&mut module)?;

@@ -1,11 +1,11 @@
-//! What happens around every call: is the method served here, how long it took, and batches run side by side.
+//! The middleware around every call: namespace checks, metrics, tracing spans and concurrent batches.
 //!
-//! jsonrpsee runs the calls of a batch one after the other. Here they run together in one task, so that fifty
-//! submitted transactions wait for one sync of the pool's journal and not for fifty.
+//! jsonrpsee runs the calls of a batch sequentially. This middleware runs them concurrently in one task, so that 50
+//! submitted transactions wait for one sync of the pool's journal instead of 50.
 use crate::{
     RpcError,
     api::{self, Cost},
-    clients::{Budget, CallUnderWay, Caller},
+    clients::{Budget, CallGuard, Caller},
     http::Transport,
     limits::BATCH_CONCURRENCY,
 };
@@ -20,16 +20,17 @@ use jsonrpsee::{
 use metrics::{Counter, Histogram, counter, histogram};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use tokio::task::coop::consume_budget;
+use tracing::Instrument;
 
-/// Makes a [`CallService`] for each connection.
+/// A layer that creates a [`CallService`] for each connection.
 #[derive(Clone)]
 pub(crate) struct CallLayer {
-    methods: Arc<Methods>,
+    methods: Arc<MethodTable>,
     response_bytes_max: usize,
 }
 
-/// The methods of one listener.
-pub(crate) struct Methods {
+/// The methods of one listener, with their metrics.
+pub(crate) struct MethodTable {
     by_name: HashMap<&'static str, Method>,
     unknown: Counter,
 }
@@ -43,9 +44,9 @@ struct Method {
     seconds: Histogram,
 }
 
-impl Methods {
-    /// All methods of a listener; `http` and `ws` say over which transports the namespace of a method is served. The
-    /// names come from the code and not from clients, so the metrics have as many labels as there are methods.
+impl MethodTable {
+    /// Creates the table. `http` and `ws` return whether a method is enabled on that transport. Metric labels come only
+    /// from registered names, so clients cannot increase their number.
     pub(crate) fn new(methods: &[api::Method], http: impl Fn(&str) -> bool, ws: impl Fn(&str) -> bool) -> Self {
         let method = |name: &'static str, cost| Method {
             http: http(name),
@@ -76,8 +77,8 @@ impl Methods {
 }
 
 impl CallLayer {
-    /// For a listener with these methods.
-    pub(crate) fn new(methods: Methods, response_bytes_max: usize) -> Self {
+    /// Creates the layer for a listener with the given methods.
+    pub(crate) fn new(methods: MethodTable, response_bytes_max: usize) -> Self {
         Self { methods: Arc::new(methods), response_bytes_max }
     }
 }
@@ -91,14 +92,14 @@ impl<S> tower::Layer<S> for CallLayer {
     }
 }
 
-/// The calls of one connection.
+/// The service that handles the calls of one connection.
 pub(crate) struct CallService<S> {
     calls: Arc<Calls<S>>,
 }
 
 struct Calls<S> {
     inner: S,
-    methods: Arc<Methods>,
+    methods: Arc<MethodTable>,
     response_bytes_max: usize,
 }
 
@@ -113,7 +114,8 @@ where
         };
         let wait = match request.extensions().get::<Caller>() {
             Some(caller) if method.cost == Cost::Waits => caller.client().take(Budget::Waits).map(Some),
-            // Whoever has its share is refused here already: a subscription is a task, refused or not, and waits until its answer is taken.
+            // Check the subscription limit early. Even a rejected subscription would spawn a task that waits until its
+            // response is read.
             Some(caller) if request.method_name().ends_with("_subscribe") => {
                 caller.client().take(Budget::Subscriptions).map(|_| None)
             }
@@ -124,16 +126,17 @@ where
             Err(error) => return MethodResponse::error(request.id, ErrorObjectOwned::from(error)),
         };
         let started = Instant::now();
-        let response = self.inner.call(request).await;
+        let span = tracing::debug_span!("rpc_request", method = request.method_name());
+        let response = self.inner.call(request).instrument(span).await;
         let outcome = if response.is_error() { &method.failed } else { &method.succeeded };
         outcome.increment(1);
         method.seconds.record(started.elapsed());
         response
     }
 
-    /// `None` for a notification, which gets no answer.
+    /// Handles one batch entry. Returns `None` for a notification, which has no response.
     async fn entry(&self, entry: Result<BatchEntry<'_>, BatchEntryErr<'_>>) -> Option<MethodResponse> {
-        // Many small calls of one batch let others in between.
+        // Yield periodically, so that a batch of many small calls does not starve other tasks.
         consume_budget().await;
         match entry {
             Ok(BatchEntry::Call(request)) => Some(self.call(request).await),
@@ -145,9 +148,9 @@ where
         }
     }
 
-    async fn batch(&self, batch: Batch<'_>, mut under_way: Option<&mut CallUnderWay>) -> MethodResponse {
+    async fn batch(&self, batch: Batch<'_>, mut guard: Option<&mut CallGuard>) -> MethodResponse {
         let mut entries = batch.into_iter().enumerate();
-        let mut answers = BTreeMap::new();
+        let mut responses = BTreeMap::new();
         let mut running = FuturesUnordered::new();
         let mut notified = false;
         loop {
@@ -156,42 +159,43 @@ where
             {
                 running.push(async move { (index, self.entry(entry).await) });
             }
-            let Some((index, answer)) = running.next().await else { break };
-            let Some(answer) = answer else {
+            let Some((index, response)) = running.next().await else { break };
+            let Some(response) = response else {
                 notified = true;
                 continue;
             };
-            // Nobody can take a part of a batch: one that fills its client's share would wait for itself.
-            let bytes = answer.as_json().get().len();
-            if under_way.as_mut().is_some_and(|under_way| !under_way.grow(bytes)) {
-                let error = RpcError::ShareUsed { what: Budget::Answers.name() };
+            // A client cannot read part of a batch response, so a batch that exceeds its budget would deadlock.
+            let bytes = response.as_json().get().len();
+            if guard.as_mut().is_some_and(|guard| !guard.grow(bytes)) {
+                let error = RpcError::ClientLimitReached { what: Budget::Responses.name() };
                 return MethodResponse::error(Id::Null, ErrorObjectOwned::from(error));
             }
-            answers.insert(index, answer);
+            responses.insert(index, response);
         }
-        if answers.is_empty() && notified {
+        if responses.is_empty() && notified {
             return MethodResponse::notification();
         }
-        let mut whole = BatchResponseBuilder::new_with_limit(self.response_bytes_max);
-        while let Some((_, answer)) = answers.pop_first() {
-            if let Err(too_big) = whole.append(answer) {
+        let mut builder = BatchResponseBuilder::new_with_limit(self.response_bytes_max);
+        while let Some((_, response)) = responses.pop_first() {
+            if let Err(too_big) = builder.append(response) {
                 return too_big;
             }
         }
-        MethodResponse::from_batch(whole.finish())
+        MethodResponse::from_batch(builder.finish())
     }
 }
 
-/// What all entries of a batch have in common; those that are no calls do not have it.
+/// Returns the extensions that the calls of a batch share. Invalid entries do not have them.
 fn extensions<'a>(batch: &'a Batch<'_>) -> Option<&'a Extensions> {
-    batch.iter().flatten().map(BatchEntry::extensions).find(|extensions| Caller::of(extensions).is_some())
+    batch.iter().flatten().map(BatchEntry::extensions).find(|extensions| Caller::from_extensions(extensions).is_some())
 }
 
-/// Over a WebSocket each answer is a task of its own; over HTTP it is a part of the connection's.
-async fn step_by_step<T>(caller: Option<&Caller>, is_ws: bool, answer: impl Future<Output = T>) -> T {
+/// Schedules a call fairly. Over a WebSocket, each call is its own task. Over HTTP, it is part of a task that is
+/// already scheduled.
+async fn schedule<T>(caller: Option<&Caller>, is_ws: bool, response: impl Future<Output = T>) -> T {
     match caller {
-        Some(caller) if is_ws => caller.client().step_by_step(answer).await,
-        _ => answer.await,
+        Some(caller) if is_ws => caller.client().schedule(response).await,
+        _ => response.await,
     }
 }
 
@@ -210,12 +214,12 @@ where
     fn call<'a>(&self, request: Request<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
         let calls = self.calls.clone();
         async move {
-            let (caller, is_ws) = (Caller::of(request.extensions()), is_ws(request.extensions()));
-            let mut under_way = caller.as_ref().map(Caller::begin);
-            let response = step_by_step(caller.as_ref(), is_ws, calls.call(request)).await;
-            // A subscription's id is sent before it gets here.
-            if let Some(under_way) = under_way.as_mut().filter(|_| !response.is_subscription()) {
-                under_way.answered(response.as_json().get().len());
+            let (caller, is_ws) = (Caller::from_extensions(request.extensions()), is_ws(request.extensions()));
+            let mut guard = caller.as_ref().map(Caller::start_call);
+            let response = schedule(caller.as_ref(), is_ws, calls.call(request)).await;
+            // The response to a subscription has already been sent at this point.
+            if let Some(guard) = guard.as_mut().filter(|_| !response.is_subscription()) {
+                guard.complete(response.as_json().get().len());
             }
             response
         }
@@ -225,11 +229,11 @@ where
         let calls = self.calls.clone();
         async move {
             let common = extensions(&batch);
-            let (caller, is_ws) = (common.and_then(Caller::of), common.is_some_and(is_ws));
-            let mut under_way = caller.as_ref().map(Caller::begin);
-            let response = step_by_step(caller.as_ref(), is_ws, calls.batch(batch, under_way.as_mut())).await;
-            if let Some(under_way) = &mut under_way {
-                under_way.answered(response.as_json().get().len());
+            let (caller, is_ws) = (common.and_then(Caller::from_extensions), common.is_some_and(is_ws));
+            let mut guard = caller.as_ref().map(Caller::start_call);
+            let response = schedule(caller.as_ref(), is_ws, calls.batch(batch, guard.as_mut())).await;
+            if let Some(guard) = &mut guard {
+                guard.complete(response.as_json().get().len());
             }
             response
         }

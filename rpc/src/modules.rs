@@ -1,4 +1,4 @@
-//! What a client asks to know whom it talks to: `rpc_modules`, `rpc_discover`, `hardhat_getAutomine`. Served everywhere.
+//! The discovery methods `rpc_modules`, `rpc_discover` and `hardhat_getAutomine`, which are always enabled.
 use crate::{
     RpcError,
     api::{Cost, Json, Module, asynchronous, json, light},
@@ -8,9 +8,9 @@ use crate::{
 use jsonrpsee::server::RegisterMethodError;
 use std::{collections::BTreeMap, sync::OnceLock};
 
-/// Version of every namespace, as geth has it.
+/// The version that is reported for every namespace, as in geth.
 const VERSION: &str = "1.0";
-/// All methods with their parameters, for tools that make clients (OpenRPC).
+/// The cached OpenRPC document, which describes all methods for client generators.
 static DOCUMENT: OnceLock<Result<Json, String>> = OnceLock::new();
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -24,6 +24,7 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let document = DOCUMENT.get_or_init(|| json(&(api.describe)()?).map_err(|error| error.to_string()));
         document.clone().map_err(|reason| RpcError::Internal { reason })
     })?;
-    // Hardhat Ignition waits for five confirmations unless a block is there for each transaction. It is here, and final.
+    // Hardhat Ignition waits for five confirmations unless automine is on. Pervade includes transactions promptly, and
+    // its blocks are final.
     light(module, "hardhat_getAutomine", 0, |api, _| json(&api.spec().pervade().is_some()))
 }

@@ -1,4 +1,4 @@
-//! `net_`: what kind of network this is.
+//! The `net` namespace, which reports the network ID and the peer count.
 use crate::{
     api::{Module, json, light},
     convert::Quantity,

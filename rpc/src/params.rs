@@ -1,7 +1,7 @@
-//! Arguments of a call: positional, some optional, read as strictly as geth reads them.
+//! Parses positional call arguments as strictly as geth does.
 use crate::{
     RpcError,
-    clients::{Budget, Caller, Share},
+    clients::{Budget, Caller, Reservation},
 };
 use alloy_primitives::{Address, B256, Bytes, U256, hex};
 use jsonrpsee::types::Params;
@@ -9,14 +9,14 @@ use serde::{Deserialize, Deserializer, de};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 
-/// The arguments of one call, not parsed yet.
+/// The unparsed arguments of one call.
 pub(crate) struct Arguments<'a> {
     values: Vec<&'a RawValue>,
     caller: Option<Caller>,
 }
 
 impl<'a> Arguments<'a> {
-    /// Splits the parameters; a method takes at most `max`.
+    /// Splits the parameters into at most `max` arguments.
     pub(crate) fn new(params: &'a Params<'_>, max: usize) -> Result<Self, RpcError> {
         let values = match params.as_str() {
             None | Some("" | "null") => Vec::new(),
@@ -28,17 +28,17 @@ impl<'a> Arguments<'a> {
         Ok(Self { values, caller: None })
     }
 
-    /// The same, with the one who makes the call.
+    /// Attaches the caller.
     pub(crate) fn by(self, caller: Option<Caller>) -> Self {
         Self { caller, ..self }
     }
 
-    /// Takes so much of a budget of the caller's client; the node itself has no limit.
-    pub(crate) fn take(&self, budget: Budget, amount: usize) -> Result<Option<Share>, RpcError> {
-        self.caller.as_ref().map(|caller| caller.client().take_some(budget, amount)).transpose()
+    /// Reserves part of one of the caller's budgets. Calls from the node itself are not limited.
+    pub(crate) fn take(&self, budget: Budget, amount: usize) -> Result<Option<Reservation>, RpcError> {
+        self.caller.as_ref().map(|caller| caller.client().take_amount(budget, amount)).transpose()
     }
 
-    /// The argument at `index`, if it is there and not null.
+    /// Parses the argument at `index`, or returns `None` if it is missing or `null`.
     pub(crate) fn optional<T: Deserialize<'a>>(&self, index: usize) -> Result<Option<T>, RpcError> {
         match self.values.get(index) {
             None => Ok(None),
@@ -47,19 +47,19 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The argument at `index`.
+    /// Parses the required argument at `index`.
     pub(crate) fn required<T: Deserialize<'a>>(&self, index: usize) -> Result<T, RpcError> {
         self.optional(index)?.ok_or(RpcError::MissingArgument { index })
     }
 }
 
-/// serde's position in the argument's text helps nobody who sent a whole request.
+/// Converts a parse error. The line and column are removed, because they refer to the argument and not to the request.
 fn argument_error(index: usize, error: &serde_json::Error) -> RpcError {
     let text = error.to_string();
     RpcError::argument(index, text.split(" at line ").next().unwrap_or_default())
 }
 
-/// A quantity: `0x`, then hex digits without leading zeros.
+/// A quantity, which is `0x` followed by hex digits without leading zeros.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Number(pub(crate) U256);
 
@@ -77,7 +77,7 @@ impl Number {
         }
     }
 
-    /// The value, if it has at most 64 bits.
+    /// Returns the value if it fits in 64 bits.
     pub(crate) fn to_u64(self) -> Result<u64, &'static str> {
         u64::try_from(self.0).map_err(|_| "hex number > 64 bits")
     }
@@ -111,7 +111,7 @@ impl<'de> Deserialize<'de> for Number128 {
     }
 }
 
-/// Bytes: `0x`, then pairs of hex digits.
+/// A byte string, which is `0x` followed by pairs of hex digits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Data(pub(crate) Bytes);
 
@@ -121,7 +121,7 @@ impl<'de> Deserialize<'de> for Data {
     }
 }
 
-/// Bytes of a fixed length.
+/// A byte string of a fixed length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fixed<const N: usize>(pub(crate) [u8; N]);
 
@@ -151,7 +151,7 @@ impl From<Fixed<32>> for B256 {
     }
 }
 
-/// Hex with its prefix to bytes.
+/// Decodes a `0x`-prefixed hex string.
 pub(crate) fn decode_hex(text: &str) -> Result<Vec<u8>, &'static str> {
     let digits = match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         Some(digits) => digits,
@@ -164,7 +164,7 @@ pub(crate) fn decode_hex(text: &str) -> Result<Vec<u8>, &'static str> {
     hex::decode(digits).map_err(|_| "invalid hex string")
 }
 
-/// A JSON string, borrowed where it has no escapes.
+/// A JSON string, which is borrowed unless it contains escapes.
 pub(crate) struct Text<'a>(pub(crate) Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
@@ -186,12 +186,12 @@ impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
     }
 }
 
-/// A storage slot as `eth_getStorageAt` takes it: up to 32 bytes of hex, in any length, with or without prefix.
+/// A storage slot as `eth_getStorageAt` accepts it: up to 32 bytes of hex, with an optional prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Slot {
-    /// The slot.
+    /// The slot number.
     pub(crate) value: U256,
-    /// It was given with all its 32 bytes; proofs answer it in the same form.
+    /// Whether the slot was given as a full 32 bytes. Proofs echo it in the same form.
     pub(crate) full: bool,
 }
 
@@ -230,8 +230,9 @@ mod tests {
     fn quantities_are_strict() {
         assert_eq!(parse::<Number64>("\"0x0\""), Ok(Number64(0)));
         assert_eq!(parse::<Number64>("\"0xffffffffffffffff\""), Ok(Number64(u64::MAX)));
-        for wrong in ["\"0x\"", "\"0x01\"", "\"1\"", "\"\"", "1", "null", "\"0xg\"", "\"0x10000000000000000\"", "[]"] {
-            assert!(parse::<Number64>(wrong).is_err(), "{wrong}");
+        for invalid in ["\"0x\"", "\"0x01\"", "\"1\"", "\"\"", "1", "null", "\"0xg\"", "\"0x10000000000000000\"", "[]"]
+        {
+            assert!(parse::<Number64>(invalid).is_err(), "{invalid}");
         }
         assert!(parse::<Number>(&format!("\"0x1{}\"", "0".repeat(64))).is_err());
     }
@@ -239,8 +240,8 @@ mod tests {
     #[test]
     fn addresses_need_prefix_and_length() {
         assert!(parse::<Fixed<20>>("\"0x00000000000000000000000000000000000000ff\"").is_ok());
-        for wrong in ["\"00000000000000000000000000000000000000ff\"", "\"0x00ff\"", "\"0xzz\"", "{}", "5"] {
-            assert!(parse::<Fixed<20>>(wrong).is_err(), "{wrong}");
+        for invalid in ["\"00000000000000000000000000000000000000ff\"", "\"0x00ff\"", "\"0xzz\"", "{}", "5"] {
+            assert!(parse::<Fixed<20>>(invalid).is_err(), "{invalid}");
         }
     }
 
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_positional_with_optional_tail() {
+    fn trailing_arguments_are_optional() {
         let params = Params::new(Some("[\"0x1\", null]"));
         let arguments = Arguments::new(&params, 3).unwrap();
         assert_eq!(arguments.required::<Number64>(0).unwrap(), Number64(1));
@@ -268,7 +269,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_the_parsers_panic(text in ".*") {
+        fn parsers_do_not_panic_on_arbitrary_input(text in ".*") {
             let _ = (Number::parse(&text).map(Number::to_u64), decode_hex(&text), Slot::parse(&text));
             let _ = Arguments::new(&Params::new(Some(&text)), 2);
         }

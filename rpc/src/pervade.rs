@@ -1,25 +1,24 @@
-//! `pervade_`: validators, certificates, evidence, and the state of this node in its cluster.
+//! The `pervade` methods for validators, commit certificates, evidence and the node's status.
 //!
-//! What a light client needs comes as bytes too, so that it can hash and verify them itself.
+//! Headers and certificates are returned as bytes, so that a light client can hash and verify them itself.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, light, not_found},
     block_id::BlockId,
-    cluster::ClusterStatus,
-    convert::Quantity,
-    members::{MemberStatus, members},
+    members::members,
     params::{Arguments, Number64},
 };
 use alloy_consensus::Header;
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{B256, Bytes, U64};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_chainspec::{ValidatorConfig, decode_validator_set, validator_set_hash};
+use pervade_rpc_types::{CertifiedHeader, NodeStatus, ValidatorChange, ValidatorsResponse};
 use pervade_storage::StorageError;
 use serde::Serialize;
 
-/// Changes of the validator set in one answer: each has a header, a certificate and a set, some 20 KiB at most.
+/// The maximum number of validator set changes per response. Each is at most about 20 KiB.
 pub(crate) const VALIDATOR_CHANGES_MAX: usize = 256;
-/// Pieces of evidence in one answer.
+/// The maximum number of pieces of evidence per response.
 pub(crate) const EVIDENCE_MAX: u64 = 256;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -28,7 +27,7 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let id = arguments.optional(0)?.unwrap_or(BlockId::LATEST);
         let number = api.number(id)?.ok_or_else(|| not_found(id))?;
         let validators = validators(api, number)?;
-        json(&ValidatorsJson { number: Quantity(number), hash: validator_set_hash(&validators), validators })
+        json(&ValidatorsResponse { number: U64::from(number), hash: validator_set_hash(&validators), validators })
     })?;
     light(module, "pervade_getCommitCertificate", 1, |api, arguments| {
         let id = arguments.optional(0)?.unwrap_or(BlockId::LATEST);
@@ -39,56 +38,28 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getEvidence", 2, evidence)
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct NodeStatusJson {
-    client_version: String,
-    chain_id: Quantity<u64>,
-    genesis_hash: B256,
-    number: Quantity<u64>,
-    hash: B256,
-    timestamp: Quantity<u64>,
-    /// The best head that a peer claims; this node's own if none is ahead.
-    highest: Quantity<u64>,
-    /// Blocks between the two.
-    lag: Quantity<u64>,
-    validators: usize,
-    /// Those that decide the next block, one by one.
-    members: Vec<MemberStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cluster: Option<ClusterStatus>,
-}
-
-fn node_status(api: &Api) -> Result<NodeStatusJson, RpcError> {
+fn node_status(api: &Api) -> Result<NodeStatus, RpcError> {
     let head = api.storage().head();
     let cluster = api.context.cluster.as_ref().map(|cluster| cluster.status());
     let claimed = cluster.iter().flat_map(|cluster| &cluster.peers).map(|peer| peer.head).max();
     let highest = claimed.unwrap_or_default().max(head.number());
     let validators = validators(api, head.number().saturating_add(1))?;
-    Ok(NodeStatusJson {
+    Ok(NodeStatus {
         client_version: api.context.client_version.clone(),
-        chain_id: Quantity(api.spec().chain_id()),
+        chain_id: U64::from(api.spec().chain_id()),
         genesis_hash: api.spec().genesis_hash(),
-        number: Quantity(head.number()),
+        number: U64::from(head.number()),
         hash: head.hash,
-        timestamp: Quantity(head.header().timestamp),
-        highest: Quantity(highest),
-        lag: Quantity(highest - head.number()),
+        timestamp: U64::from(head.header().timestamp),
+        highest: U64::from(highest),
+        lag: U64::from(highest - head.number()),
         validators: validators.len(),
         members: members(api, head.number(), &validators, cluster.as_ref())?,
         cluster,
     })
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ValidatorsJson {
-    number: Quantity<u64>,
-    hash: B256,
-    validators: Vec<ValidatorConfig>,
-}
-
-/// The validators that decide block `number`.
+/// Returns the validators that decide block `number`.
 fn validators(api: &Api, number: u64) -> Result<Vec<ValidatorConfig>, RpcError> {
     match api.storage().last_validator_change(number.saturating_sub(1))? {
         Some(change) => decode_set(&change.next_validators),
@@ -98,44 +69,31 @@ fn validators(api: &Api, number: u64) -> Result<Vec<ValidatorConfig>, RpcError> 
 
 fn decode_set(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, RpcError> {
     decode_validator_set(bytes).map_err(|error| {
-        RpcError::Storage(StorageError::Damaged { column: "validator_changes", reason: error.to_string() })
+        RpcError::Storage(StorageError::Corrupt { column: "validator_changes", reason: error.to_string() })
     })
 }
 
-/// A header with the certificate that decided it. `null` for both ends of what is not there: no such certificate.
+/// A response with the number and hash of its block added.
 #[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct CertifiedHeaderJson {
-    number: Quantity<u64>,
+struct WithBlockId<T> {
+    number: U64,
     hash: B256,
-    /// RLP of the header.
-    header: Bytes,
-    /// The certificate as it is stored; `null` if the block was stored without one.
-    certificate: Option<Bytes>,
+    #[serde(flatten)]
+    inner: T,
 }
 
-fn certified_header(api: &Api, number: u64) -> Result<CertifiedHeaderJson, RpcError> {
+fn certified_header(api: &Api, number: u64) -> Result<WithBlockId<CertifiedHeader>, RpcError> {
     let header: Header = api.storage().header(number)?.ok_or(RpcError::HeaderNotFound)?;
     let bytes = alloy_rlp::encode(&header);
-    Ok(CertifiedHeaderJson {
-        number: Quantity(number),
+    Ok(WithBlockId {
+        number: U64::from(number),
         hash: alloy_primitives::keccak256(&bytes),
-        header: bytes.into(),
-        certificate: api.storage().certificate(number)?,
+        inner: CertifiedHeader { header: bytes.into(), certificate: api.storage().certificate(number)? },
     })
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ValidatorChangeJson {
-    #[serde(flatten)]
-    block: CertifiedHeaderJson,
-    /// The set that decides the next block, and all until the next change.
-    next_validators: Vec<ValidatorConfig>,
-}
-
-/// Blocks after which other validators decide, from the first argument to the second, at most
-/// [`VALIDATOR_CHANGES_MAX`]: whoever wants more asks again from the block after the last.
+/// Returns the validator set changes between two blocks, up to [`VALIDATOR_CHANGES_MAX`]. To get more, the client
+/// repeats the call from the block after the last change.
 fn validator_changes(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let number = |index| -> Result<u64, RpcError> {
         let id: BlockId = arguments.required(index)?;
@@ -145,10 +103,9 @@ fn validator_changes(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
     let changes: Vec<_> = changes
         .iter()
         .map(|change| {
-            Ok(ValidatorChangeJson {
-                block: certified_header(api, change.number)?,
-                next_validators: decode_set(&change.next_validators)?,
-            })
+            let WithBlockId { number, hash, inner: block } = certified_header(api, change.number)?;
+            let next_validators = decode_set(&change.next_validators)?;
+            Ok(WithBlockId { number, hash, inner: ValidatorChange { block, next_validators } })
         })
         .collect::<Result<_, RpcError>>()?;
     json(&changes)
@@ -157,18 +114,18 @@ fn validator_changes(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct EvidenceJson {
-    height: Quantity<u64>,
+    height: U64,
     proof: Bytes,
 }
 
-/// Evidence from a height on (0 if none is named), at most as many as asked for and [`EVIDENCE_MAX`].
+/// Returns up to [`EVIDENCE_MAX`] pieces of evidence, starting at the given height or at 0.
 fn evidence(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let first = arguments.optional::<Number64>(0)?.map_or(0, |Number64(height)| height);
     let count = arguments.optional::<Number64>(1)?.map_or(EVIDENCE_MAX, |Number64(count)| count.min(EVIDENCE_MAX));
     let found = api.storage().equivocations(first, usize::try_from(count).unwrap_or(usize::MAX))?;
     let found: Vec<_> = found
         .into_iter()
-        .map(|evidence| EvidenceJson { height: Quantity(evidence.height), proof: evidence.proof })
+        .map(|evidence| EvidenceJson { height: U64::from(evidence.height), proof: evidence.proof })
         .collect();
     json(&found)
 }

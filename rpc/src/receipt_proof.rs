@@ -1,16 +1,17 @@
-//! `pervade_getReceiptProof`: what shows to whoever trusts a header that a transaction is in the block, and that a receipt, with its
-//! logs, is the transaction's: both stand at the same place of their tries.
+//! `pervade_getReceiptProof`, which proves against a header that a block contains a transaction and its receipt.
+//!
+//! The two belong together because they have the same key in their tries.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
-    convert::Quantity,
     params::{Arguments, Fixed},
 };
 use alloy_consensus::TxReceipt;
 use alloy_eips::Encodable2718;
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{B256, Bytes, U64};
 use alloy_trie::{HashBuilder, Nibbles, proof::ProofRetainer, root::adjust_index_for_rlp};
 use jsonrpsee::server::RegisterMethodError;
+use pervade_rpc_types::ReceiptProof;
 use pervade_storage::Receipt;
 use serde::Serialize;
 
@@ -18,27 +19,17 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getReceiptProof", 1, receipt_proof)
 }
 
-/// The paths from `transactionsRoot` and `receiptsRoot` of the header to the transaction and its receipt: Merkle Patricia tries whose
-/// keys are RLP of positions.
+/// A receipt proof with the values that a client could also derive from it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReceiptProofJson {
-    block_number: Quantity<u64>,
+    block_number: U64,
     block_hash: B256,
-    /// RLP of the header: its hash is the block's.
-    header: Bytes,
     receipts_root: B256,
-    transaction_index: Quantity<u64>,
-    /// RLP of the position.
+    /// The trie key: the RLP-encoded transaction index.
     key: Bytes,
-    /// The transaction (EIP-2718), as the last node has it.
-    transaction: Bytes,
-    /// Nodes from `transactionsRoot` on, RLP.
-    transaction_proof: Vec<Bytes>,
-    /// The receipt (EIP-2718), as the last node has it.
-    receipt: Bytes,
-    /// Nodes from `receiptsRoot` on, RLP.
-    proof: Vec<Bytes>,
+    #[serde(flatten)]
+    proof: ReceiptProof,
 }
 
 fn receipt_proof(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
@@ -54,16 +45,18 @@ fn receipt_proof(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         prove(transactions.len(), index, |position| transactions.get(position).map(Encodable2718::encoded_2718));
     let (receipt, proof) = prove(receipts.len(), index, |position| receipts.get(position).map(encoded));
     json(&ReceiptProofJson {
-        block_number: Quantity(at.block_number),
+        block_number: U64::from(at.block_number),
         block_hash: block.hash,
         receipts_root: header.receipts_root,
-        header: alloy_rlp::encode(header).into(),
-        transaction_index: Quantity(u64::from(at.index)),
         key: key(index),
-        transaction,
-        transaction_proof,
-        receipt,
-        proof,
+        proof: ReceiptProof {
+            header: alloy_rlp::encode(header).into(),
+            transaction_index: U64::from(at.index),
+            transaction,
+            transaction_proof,
+            receipt,
+            proof,
+        },
     })
 }
 
@@ -75,14 +68,14 @@ fn encoded(receipt: &Receipt) -> Vec<u8> {
     receipt.clone().into_with_bloom().encoded_2718()
 }
 
-/// The encoding of one of so many items of a block, and the nodes that lead to it.
+/// Returns the encoding of item `index` of a block's `count` items, and its Merkle proof.
 fn prove(count: usize, index: usize, item: impl Fn(usize) -> Option<Vec<u8>>) -> (Bytes, Vec<Bytes>) {
     let target = Nibbles::unpack(key(index));
     let mut builder = HashBuilder::default().with_proof_retainer(ProofRetainer::new(vec![target]));
     let mut proved = Vec::new();
-    // In the order of keys, which is not that of positions.
-    for place in 0..count {
-        let position = adjust_index_for_rlp(place, count);
+    // Leaves must be added in key order, which differs from index order.
+    for rank in 0..count {
+        let position = adjust_index_for_rlp(rank, count);
         let Some(value) = item(position) else { continue };
         builder.add_leaf(Nibbles::unpack(key(position)), &value);
         if position == index {
@@ -116,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn every_receipt_of_blocks_of_all_sizes_is_proved() {
+    fn proves_every_receipt_for_various_block_sizes() {
         for count in [1, 2, 3, 17, 127, 128, 129, 300] {
             let receipts = receipts(count);
             let with_bloom: Vec<_> = receipts.iter().cloned().map(TxReceipt::into_with_bloom).collect();

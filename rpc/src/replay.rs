@@ -1,4 +1,4 @@
-//! What `debug`, `trace` and `ots` share: blocks that are run once more, and answers that may be too large.
+//! Re-executes blocks and serializes size-limited traces for the `debug`, `trace` and `ots` namespaces.
 use crate::{
     RpcError,
     api::{Api, Json},
@@ -13,16 +13,16 @@ use std::{
     sync::Arc,
 };
 
-/// A transaction's block, and its position there.
+/// Returns a transaction's block and its index in it.
 pub(crate) fn locate(api: &Api, hash: &B256) -> Result<Option<(Arc<RecoveredBlock>, usize)>, RpcError> {
     let Some(at) = api.storage().transaction_location(hash)? else { return Ok(None) };
     Ok(api.storage().block(at.block_number)?.map(|block| (block, at.index as usize)))
 }
 
-/// Does something with a block on the state of its parent.
+/// Runs `work` in an environment for re-executing a block on its parent's state.
 ///
 /// # Errors
-/// Nothing runs in block 0; the state is pruned; what `work` answers.
+/// Returns an error if the block is the genesis block, if the parent's state has been pruned, or if `work` fails.
 pub(crate) fn replay<T>(
     api: &Api,
     block: &RecoveredBlock,
@@ -38,35 +38,35 @@ pub(crate) fn replay<T>(
     Ok(work(&environment)?)
 }
 
-/// An answer as it is written, up to the size that the server sends: as text a trace takes several times the memory that was
-/// counted of it.
-pub(crate) struct TraceText {
+/// A JSON writer that stops at the response size limit. A trace's JSON is several times larger than the memory that the
+/// tracer counts.
+pub(crate) struct TraceWriter {
     text: Vec<u8>,
     bytes_max: usize,
 }
 
-impl TraceText {
+impl TraceWriter {
     pub(crate) fn new(api: &Api) -> Self {
         Self { text: Vec::new(), bytes_max: api.limits.response_bytes_max as usize }
     }
 
-    /// All of an answer.
+    /// Serializes a complete result.
     ///
     /// # Errors
-    /// It is too large.
-    pub(crate) fn of<T: Serialize + ?Sized>(api: &Api, answer: &T) -> Result<Json, RpcError> {
+    /// Returns an error if it exceeds the response size limit.
+    pub(crate) fn serialize<T: Serialize + ?Sized>(api: &Api, result: &T) -> Result<Json, RpcError> {
         let mut text = Self::new(api);
-        text.write_json(answer)?;
+        text.write_json(result)?;
         text.finish()
     }
 
-    /// One more entry of a list.
+    /// Appends an entry to a JSON array.
     pub(crate) fn push<T: Serialize + ?Sized>(&mut self, entry: &T) -> Result<(), TraceError> {
         self.text.push(if self.text.is_empty() { b'[' } else { b',' });
         self.write_json(entry)
     }
 
-    /// The list of what was pushed.
+    /// Closes the array and returns it.
     pub(crate) fn finish_list(mut self) -> Result<Json, RpcError> {
         if self.text.is_empty() {
             self.text.push(b'[');
@@ -89,7 +89,7 @@ impl TraceText {
     }
 }
 
-impl Write for TraceText {
+impl Write for TraceWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if bytes.len() > self.bytes_max.saturating_sub(self.text.len()) {
             return Err(io::ErrorKind::OutOfMemory.into());
@@ -108,8 +108,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_ends_at_its_limit() {
-        let text = |bytes_max| TraceText { text: Vec::new(), bytes_max };
+    fn enforces_size_limit() {
+        let text = |bytes_max| TraceWriter { text: Vec::new(), bytes_max };
         assert_eq!(text(10).finish_list().unwrap().get(), "[]");
         let mut list = text(8);
         assert!(list.push("a").is_ok() && list.push("b").is_ok());

@@ -1,4 +1,4 @@
-//! Starts the servers.
+//! Starts and stops the servers.
 use crate::{
     RpcConfig, RpcContext,
     access::AccessLists,
@@ -11,9 +11,9 @@ use crate::{
     limits::STOP_TIME_MAX,
     local::LocalCalls,
     methods::module,
-    middleware::{CallLayer, Methods},
+    middleware::{CallLayer, MethodTable},
     reference::openrpc,
-    threads::Threads,
+    threads::RpcRuntime,
 };
 use jsonrpsee::{
     server::{
@@ -25,29 +25,29 @@ use jsonrpsee::{
 use std::{io, net::SocketAddr, sync::Arc};
 use tokio::net::{TcpListener, UnixListener};
 
-/// Namespaces that can be served.
+/// The namespaces that can be enabled.
 pub const NAMESPACES: [&str; 9] = ["eth", "net", "web3", "txpool", "pervade", "debug", "trace", "ots", "testing"];
 
-/// Running servers. Dropping it stops them.
+/// A handle to the running servers. Dropping it stops them.
 #[derive(Debug)]
 pub struct RpcHandle {
-    /// Bound HTTP address.
+    /// The address that the HTTP listener is bound to.
     pub http: Option<SocketAddr>,
-    /// Bound WebSocket address.
+    /// The address that the WebSocket listener is bound to.
     pub ws: Option<SocketAddr>,
-    /// The same methods inside this process.
+    /// The in-process client for the same methods.
     pub local: LocalCalls,
-    /// Who may ask.
+    /// The reloadable access rules.
     pub access: AccessLists,
     servers: Vec<ServerHandle>,
-    threads: Threads,
+    threads: RpcRuntime,
 }
 
 impl RpcHandle {
-    /// Stops taking requests and waits for those under way, for a bounded time.
+    /// Stops accepting requests and waits a bounded time for in-flight ones.
     pub async fn stop(self) {
         for server in &self.servers {
-            // An error says that it has stopped already.
+            // An error only means that the server has already stopped.
             let _ = server.stop();
         }
         let stopped = async {
@@ -56,31 +56,32 @@ impl RpcHandle {
             }
         };
         if tokio::time::timeout(STOP_TIME_MAX, stopped).await.is_err() {
-            tracing::warn!("requests were still under way when the servers stopped");
+            tracing::warn!("RPC servers stopped with requests still in flight");
         }
         drop(self.threads);
     }
 }
 
-/// Binds the listeners and serves until stopped, on threads of its own.
+/// Binds the listeners and serves requests on a dedicated runtime until it is stopped.
 ///
 /// # Errors
-/// An address that cannot be bound, or a namespace that does not exist.
+/// Returns an error if an address cannot be bound or a namespace does not exist.
 pub async fn serve(config: RpcConfig, context: RpcContext) -> Result<RpcHandle, io::Error> {
     for name in config.http_api.iter().chain(&config.ws_api) {
         if !NAMESPACES.contains(&name.as_str()) {
-            let reason = format!("unknown API namespace {name:?}: there are {}", NAMESPACES.join(", "));
+            let reason =
+                format!("unknown API namespace {name:?}; the available namespaces are {}", NAMESPACES.join(", "));
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
     }
-    let threads = Threads::start()?;
+    let threads = RpcRuntime::start()?;
     let started = threads.spawn(start(config, context)).await.map_err(io::Error::other)??;
-    let Started { http, ws, local, access, servers } = started;
+    let RunningServers { http, ws, local, access, servers } = started;
     Ok(RpcHandle { http, ws, local, access, servers, threads })
 }
 
-/// What runs on the servers' threads.
-struct Started {
+/// The servers that have been started on the RPC runtime.
+struct RunningServers {
     http: Option<SocketAddr>,
     ws: Option<SocketAddr>,
     local: LocalCalls,
@@ -88,21 +89,27 @@ struct Started {
     servers: Vec<ServerHandle>,
 }
 
-async fn start(config: RpcConfig, context: RpcContext) -> Result<Started, io::Error> {
+async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers, io::Error> {
     let (health, ready) = (context.health.clone(), context.ready.clone());
     let api = Arc::new(Api::new(context, &config, openrpc));
     let lists = AccessLists::new(&config);
-    let access =
-        Arc::new(Access { lists: lists.clone(), health, ready, clients: api.clients.clone(), page: config.page });
-    let start = |address, serves| Listener { config: &config, access: &access, api: &api, serves }.start(address);
+    let access = Arc::new(Access {
+        lists: lists.clone(),
+        health,
+        ready,
+        clients: api.clients.clone(),
+        explorer: config.explorer,
+    });
+    let start =
+        |address, transports| Listener { config: &config, access: &access, api: &api, transports }.start(address);
     let methods = || module().and_then(|module| module.serve(api.clone())).map_err(io::Error::other);
     let local = LocalCalls::new(methods()?);
     let socket = match &config.ipc {
         Some(path) => {
-            let cannot = |error: io::Error| {
+            let bind_error = |error: io::Error| {
                 io::Error::new(error.kind(), format!("cannot listen at {}: {error}", path.display()))
             };
-            let listener = ipc::bind_private(path).and_then(UnixListener::from_std).map_err(cannot)?;
+            let listener = ipc::bind_private(path).and_then(UnixListener::from_std).map_err(bind_error)?;
             let limits = ipc::Limits {
                 request_bytes_max: config.limits.request_bytes_max as usize,
                 batch_entries_max: config.limits.batch_entries_max as usize,
@@ -113,21 +120,21 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<Started, io::Er
         }
         None => None,
     };
-    let mut started = Started { http: None, ws: None, local, access: lists, servers: Vec::from_iter(socket) };
+    let mut started = RunningServers { http: None, ws: None, local, access: lists, servers: Vec::from_iter(socket) };
     match (config.http, config.ws) {
         (Some(http), Some(ws)) if http == ws => {
-            let (address, server) = start(http, Serves::Both).await?;
+            let (address, server) = start(http, Transports::Both).await?;
             (started.http, started.ws) = (Some(address), Some(address));
             started.servers.push(server);
         }
         (http, ws) => {
             if let Some(http) = http {
-                let (address, server) = start(http, Serves::Http).await?;
+                let (address, server) = start(http, Transports::Http).await?;
                 started.http = Some(address);
                 started.servers.push(server);
             }
             if let Some(ws) = ws {
-                let (address, server) = start(ws, Serves::Ws).await?;
+                let (address, server) = start(ws, Transports::Ws).await?;
                 started.ws = Some(address);
                 started.servers.push(server);
             }
@@ -137,7 +144,7 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<Started, io::Er
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Serves {
+enum Transports {
     Http,
     Ws,
     Both,
@@ -147,19 +154,19 @@ struct Listener<'a> {
     config: &'a RpcConfig,
     access: &'a Arc<Access>,
     api: &'a Arc<Api>,
-    serves: Serves,
+    transports: Transports,
 }
 
 impl Listener<'_> {
     async fn start(self, address: SocketAddr) -> Result<(SocketAddr, ServerHandle), io::Error> {
-        let serves = self.serves;
+        let transports = self.transports;
         let module = module().map_err(io::Error::other)?;
-        let http = |name: &str| serves != Serves::Ws && served(name, &self.config.http_api);
-        let ws = |name: &str| serves != Serves::Http && served(name, &self.config.ws_api);
-        let methods = Methods::new(module.methods(), http, ws);
+        let http = |name: &str| transports != Transports::Ws && is_enabled(name, &self.config.http_api);
+        let ws = |name: &str| transports != Transports::Http && is_enabled(name, &self.config.ws_api);
+        let methods = MethodTable::new(module.methods(), http, ws);
         let module = module.serve(self.api.clone()).map_err(io::Error::other)?;
         let layer = CallLayer::new(methods, self.config.limits.response_bytes_max as usize);
-        let pages = tower::ServiceBuilder::new()
+        let http_layers = tower::ServiceBuilder::new()
             .layer(cors(self.access.lists.clone()))
             .layer(AccessLayer(self.access.clone()))
             .layer(GzipLayer)
@@ -167,20 +174,21 @@ impl Listener<'_> {
         let builder = Server::builder()
             .set_config(self.settings())
             .set_rpc_middleware(RpcServiceBuilder::new().layer(layer))
-            .set_http_middleware(pages)
+            .set_http_middleware(http_layers)
             .to_service_builder();
-        let cannot = |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
-        let listener = TcpListener::bind(address).await.map_err(cannot)?;
+        let bind_error =
+            |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
+        let listener = TcpListener::bind(address).await.map_err(bind_error)?;
         let bound = listener.local_addr()?;
         let (stop, server) = stop_channel();
-        // One for each connection: subscriptions are known by its number.
+        // Build one service per connection, because subscriptions are keyed by the connection's ID.
         let service = {
             let stop = stop.clone();
             move || builder.clone().build(module.clone(), stop.clone())
         };
         let lists = self.access.lists.clone();
-        let encryption = Box::new(move || lists.get().tls.clone());
-        tokio::spawn(serve_http(listener, self.api.clients.clone(), service, encryption, stop));
+        let tls = Box::new(move || lists.get().tls.clone());
+        tokio::spawn(serve_http(listener, self.api.clients.clone(), service, tls, stop));
         Ok((bound, server))
     }
 
@@ -189,35 +197,35 @@ impl Listener<'_> {
         let settings = ServerConfig::builder()
             .max_request_body_size(limits.request_bytes_max)
             .max_response_body_size(limits.response_bytes_max)
-            // These are counted by client.
+            // These two are limited per client instead.
             .max_connections(u32::MAX)
             .max_subscriptions_per_connection(u32::MAX)
             .set_batch_request_config(BatchRequestConfig::Limit(limits.batch_entries_max))
             .set_message_buffer_capacity(limits.ws_messages_max.max(1))
             .enable_ws_ping(PingConfig::default())
             .set_id_provider(HexIds);
-        match self.serves {
-            Serves::Http => settings.http_only().build(),
-            Serves::Ws => settings.ws_only().build(),
-            Serves::Both => settings.build(),
+        match self.transports {
+            Transports::Http => settings.http_only().build(),
+            Transports::Ws => settings.ws_only().build(),
+            Transports::Both => settings.build(),
         }
     }
 }
 
-/// Whether the namespace of a method is among these. What says whom a client talks to is served everywhere.
-fn served(method: &str, namespaces: &[String]) -> bool {
+/// Returns whether a method's namespace is enabled. The discovery methods are always enabled.
+fn is_enabled(method: &str, namespaces: &[String]) -> bool {
     match method.split_once('_').map(|(namespace, _)| namespace) {
         Some("rpc" | "hardhat") => true,
-        // Wallets know the method that signs texts under this name.
+        // `personal_sign` is the name under which wallets know `eth_sign`.
         Some("personal") => namespaces.iter().any(|name| name == "eth"),
-        // Otterscan knows the node that had its methods first.
+        // Otterscan also calls a method of Erigon, for which it was written.
         Some("erigon") => namespaces.iter().any(|name| name == "ots"),
         Some(namespace) => namespaces.iter().any(|name| name == namespace),
         None => false,
     }
 }
 
-/// Subscription ids as Ethereum clients know them: 128 random bits in hex.
+/// A provider of subscription IDs in the format that Ethereum clients expect: 128 random bits in hex.
 #[derive(Debug)]
 struct HexIds;
 

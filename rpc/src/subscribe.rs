@@ -1,13 +1,12 @@
-//! `pervade_subscribe`: observations as the canonical index gets them, and what becomes of requests, over a WebSocket.
+//! `pervade_subscribe`, which streams indexed observations and request status changes over a WebSocket.
 use crate::{
     ObservedBlock, RpcError,
     api::{Api, Module, json, subscription},
     convert::Quantity,
     eth::LogCursor,
-    observations::{Entries, FilterArguments, fits},
+    observations::{EntryBuilder, FilterArguments, fits},
     params::{Arguments, Number, Text},
-    subscription::{Lag, Subscriber, ended, serve},
-    things::{STATUSES, named},
+    subscription::{LagPolicy, Subscriber, log_end, serve},
 };
 use alloy_primitives::{Address, B256, U256};
 use jsonrpsee::{
@@ -17,6 +16,7 @@ use jsonrpsee::{
 };
 use pervade_contracts::{RequestEvent, request_event};
 use pervade_evm_ext::things;
+use pervade_rpc_types::RequestStatus;
 use pervade_storage::{ExecutedBlock, ObservationFilter, ObservationRecord, StorageError};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
@@ -25,12 +25,12 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     subscription(module, ["pervade_subscribe", "pervade_subscription", "pervade_unsubscribe"], subscribe)
 }
 
-enum Kind {
+enum PervadeSubscription {
     Observations(ObservationFilter),
     Requests(RequestFilter),
 }
 
-/// Which requests: every criterion that is given must hold.
+/// A request filter. Every given criterion must match.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 struct RequestFilter {
@@ -39,12 +39,14 @@ struct RequestFilter {
     requester: Option<Address>,
 }
 
-fn kind(params: &Params<'_>) -> Result<Kind, RpcError> {
+fn kind(params: &Params<'_>) -> Result<PervadeSubscription, RpcError> {
     let arguments = Arguments::new(params, 2)?;
     let Text(kind) = arguments.required(0)?;
     Ok(match &*kind {
-        "observations" => Kind::Observations(arguments.optional::<FilterArguments>(1)?.unwrap_or_default().check(1)?),
-        "requests" => Kind::Requests(arguments.optional(1)?.unwrap_or_default()),
+        "observations" => {
+            PervadeSubscription::Observations(arguments.optional::<FilterArguments>(1)?.unwrap_or_default().check(1)?)
+        }
+        "requests" => PervadeSubscription::Requests(arguments.optional(1)?.unwrap_or_default()),
         _ => return Err(RpcError::UnknownSubscription { kind: kind.into_owned(), namespace: "pervade" }),
     })
 }
@@ -54,39 +56,45 @@ async fn subscribe(params: Params<'static>, pending: PendingSubscriptionSink, ap
         Ok(admitted) => admitted,
         Err(error) => return pending.reject(ErrorObjectOwned::from(error)).await,
     };
-    // The feed begins before the client knows of it: nothing between the two is lost.
+    // Subscribe to the feeds before accepting, so that nothing is missed in between.
     let (heads, observed) = (api.context.heads.subscribe(), api.context.observed.subscribe());
     let Ok(sink) = pending.accept().await else { return };
     let time_max = api.limits.ws_send_time_max;
     let end = match kind {
-        Kind::Observations(filter) => {
+        PervadeSubscription::Observations(filter) => {
             drop(heads);
-            let mut entries = Entries::default();
-            let next = move |block: &Arc<ObservedBlock>, place: &mut usize| Ok(next_observation(&filter, block, place));
+            let mut entries = EntryBuilder::default();
+            let next =
+                move |block: &Arc<ObservedBlock>, position: &mut usize| Ok(next_observation(&filter, block, position));
             let write = move |block: &Arc<ObservedBlock>, record: ObservationRecord| {
                 json(&entries.entry(&api, block.number, &record)?)
             };
-            serve(&sink, &subscriber, time_max, observed, Lag::Ends, next, write).await
+            serve(&sink, &subscriber, time_max, observed, LagPolicy::Ends, next, write).await
         }
-        Kind::Requests(filter) => {
+        PervadeSubscription::Requests(filter) => {
             drop(observed);
-            let next = move |head: &ExecutedBlock, told: &mut Told| next_request(&api, &filter, head, told);
+            let next =
+                move |head: &ExecutedBlock, cursor: &mut RequestCursor| next_request(&api, &filter, head, cursor);
             let write = |_: &ExecutedBlock, event: RequestEventJson| json(&event);
-            serve(&sink, &subscriber, time_max, heads, Lag::Ends, next, write).await
+            serve(&sink, &subscriber, time_max, heads, LagPolicy::Ends, next, write).await
         }
     };
-    ended(&sink, &end);
+    log_end(&sink, &end);
 }
 
-/// The next observation of a block that fits, from `place` on.
-fn next_observation(filter: &ObservationFilter, block: &ObservedBlock, place: &mut usize) -> Option<ObservationRecord> {
-    let mut rest = block.observations.iter().enumerate().skip(*place);
+/// Returns the block's next matching observation at or after `position`, and advances `position`.
+fn next_observation(
+    filter: &ObservationFilter,
+    block: &ObservedBlock,
+    position: &mut usize,
+) -> Option<ObservationRecord> {
+    let mut rest = block.observations.iter().enumerate().skip(*position);
     let (at, record) = rest.find(|(_, record)| fits(filter, record))?;
-    *place = at.saturating_add(1);
+    *position = at.saturating_add(1);
     Some(record.clone())
 }
 
-/// A request was made, or came to another status.
+/// The notification for a request that was created or changed its status.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct RequestEventJson {
@@ -102,27 +110,27 @@ struct RequestEventJson {
     log_index: Quantity<u64>,
 }
 
-/// How far a block's requests are told.
+/// The progress through a block's request events.
 #[derive(Default)]
-struct Told {
+struct RequestCursor {
     logs: LogCursor,
-    /// Thing and requester of those that were there.
+    /// A cache of the thing and the requester of each request seen so far.
     parties: BTreeMap<U256, Option<(B256, Address)>>,
 }
 
-/// The next event of a block that fits.
+/// Returns the block's next matching request event.
 fn next_request(
     api: &Api,
     filter: &RequestFilter,
     head: &ExecutedBlock,
-    told: &mut Told,
+    cursor: &mut RequestCursor,
 ) -> Result<Option<RequestEventJson>, RpcError> {
-    while let Some((log, (transaction, _, index))) = told.logs.advance(&head.receipts) {
+    while let Some((log, (transaction, _, index))) = cursor.logs.advance(&head.receipts) {
         let Some(event) = request_event(log) else { continue };
         if filter.request_id.is_some_and(|Number(id)| id != event.request_id) {
             continue;
         }
-        let parties = told.parties_of(api, head.block.number(), &event)?;
+        let parties = cursor.parties_of(api, head.block.number(), &event)?;
         let (thing, requester) = (parties.map(|parties| parties.0), parties.map(|parties| parties.1));
         if filter.thing.is_some() && filter.thing != thing {
             continue;
@@ -135,7 +143,7 @@ fn next_request(
             request_id: Quantity(event.request_id),
             thing,
             requester,
-            status: named(&STATUSES, event.status),
+            status: RequestStatus::from_abi(event.status).map_or("unknown", RequestStatus::as_str),
             code: event.code,
             result_hash: event.result_hash,
             block_number: Quantity(head.block.number()),
@@ -147,8 +155,8 @@ fn next_request(
     Ok(None)
 }
 
-impl Told {
-    /// `None`: the state does not have the request any more.
+impl RequestCursor {
+    /// Returns a request's thing and requester, or `None` if the state no longer has the request.
     fn parties_of(
         &mut self,
         api: &Api,
@@ -163,7 +171,7 @@ impl Told {
             return Ok(*known);
         }
         let view = match api.storage().view_at(number) {
-            // In a short window the state may be gone already.
+            // With a short history window, the state may already be pruned.
             Err(StorageError::Pruned { .. }) => return Ok(None),
             view => view?,
         };
@@ -179,14 +187,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_and_their_arguments() {
-        let of = |text| kind(&Params::new(Some(text)));
-        assert!(matches!(of("[\"observations\"]"), Ok(Kind::Observations(_))));
-        assert!(matches!(of("[\"requests\", {\"requestId\":\"0x1\"}]"), Ok(Kind::Requests(_))));
-        assert!(matches!(of("[\"requests\"]"), Ok(Kind::Requests(_))));
-        assert_eq!(of("[\"newHeads\"]").err().unwrap().code(), -32601);
-        for wrong in ["[]", "[\"requests\", {\"id\":1}]", "[\"observations\", 5]", "[\"observations\",{},{}]"] {
-            assert_eq!(of(wrong).err().unwrap().code(), -32602, "{wrong}");
+    fn parses_subscription_types_and_arguments() {
+        let parse = |text| kind(&Params::new(Some(text)));
+        assert!(matches!(parse("[\"observations\"]"), Ok(PervadeSubscription::Observations(_))));
+        assert!(matches!(parse("[\"requests\", {\"requestId\":\"0x1\"}]"), Ok(PervadeSubscription::Requests(_))));
+        assert!(matches!(parse("[\"requests\"]"), Ok(PervadeSubscription::Requests(_))));
+        assert_eq!(parse("[\"newHeads\"]").err().unwrap().code(), -32601);
+        for invalid in ["[]", "[\"requests\", {\"id\":1}]", "[\"observations\", 5]", "[\"observations\",{},{}]"] {
+            assert_eq!(parse(invalid).err().unwrap().code(), -32602, "{invalid}");
         }
     }
 }

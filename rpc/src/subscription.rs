@@ -1,119 +1,121 @@
-//! What all subscriptions share: one task between a bounded feed and the connection's bounded queue.
+//! The loop that all subscriptions share: one task between a bounded feed and the connection's bounded queue.
 //!
-//! A reader that leaves the queue full for [`crate::limits::WS_SEND_TIME_MAX`], or that falls behind the feed, loses the
-//! subscription, not this node its memory.
+//! A client loses its subscription if it leaves the queue full for [`crate::limits::WS_SEND_TIME_MAX`] or falls behind
+//! the feed. A slow client therefore cannot exhaust the node's memory.
 use crate::{
     RpcError,
     api::Json,
-    clients::{Budget, Caller, Share},
+    clients::{Budget, Caller, Reservation},
     limits::SUBSCRIPTION_BLOCKS_MAX,
 };
 use jsonrpsee::{Extensions, SubscriptionSink};
 use std::time::Duration;
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 
-/// Whose subscription it is.
+/// The owner of a subscription.
 pub(crate) struct Subscriber {
-    /// `None`: the node's own.
+    /// The caller, or `None` for the node itself.
     caller: Option<Caller>,
-    _share: Option<Share>,
+    _reservation: Option<Reservation>,
 }
 
 impl Subscriber {
-    /// Takes one of the subscriptions that the caller's client may have.
+    /// Reserves one subscription from the caller's budget.
     ///
     /// # Errors
-    /// [`RpcError::ShareUsed`]
+    /// Returns [`RpcError::ClientLimitReached`] if the client has too many subscriptions.
     pub(crate) fn new(extensions: &Extensions) -> Result<Self, RpcError> {
-        let caller = Caller::of(extensions);
-        let share = caller.as_ref().map(|caller| caller.client().take(Budget::Subscriptions)).transpose()?;
-        Ok(Self { caller, _share: share })
+        let caller = Caller::from_extensions(extensions);
+        let reservation = caller.as_ref().map(|caller| caller.client().take(Budget::Subscriptions)).transpose()?;
+        Ok(Self { caller, _reservation: reservation })
     }
 
-    /// Whether its client has room for a message.
-    fn has_room(&self) -> bool {
-        self.caller.as_ref().is_none_or(|caller| caller.client().has_room())
+    /// Returns whether the client has memory left for another notification.
+    fn has_capacity(&self) -> bool {
+        self.caller.as_ref().is_none_or(|caller| caller.client().has_capacity())
     }
 
-    /// A message goes to the socket.
-    fn owe(&self, message: &Json) {
+    /// Charges the client for a notification that is about to be sent.
+    fn charge_response(&self, message: &Json) {
         if let Some(caller) = &self.caller {
-            caller.owe(message.get().len());
+            caller.charge_response(message.get().len());
         }
     }
 }
 
-/// Why a subscription ended.
-pub(crate) enum End {
-    /// The client went away or unsubscribed, or the node stops.
+/// The reason that a subscription ended.
+pub(crate) enum SubscriptionEnd {
+    /// The client disconnected or unsubscribed, or the node is stopping.
     Closed,
     /// The client did not keep up.
     TooSlow,
 }
 
-/// What it means to fall behind a feed.
-pub(crate) enum Lag {
-    /// A missing item would be taken for a chain without it.
+/// The policy for a subscriber that falls behind its feed.
+pub(crate) enum LagPolicy {
+    /// End the subscription, because the client would not notice that items are missing.
     Ends,
-    /// Nobody counts on seeing every item.
+    /// Skip the missed items, because clients do not expect to see all of them.
     Skips,
 }
 
-/// Sends what each item of a feed has to tell, until one side ends.
+/// Sends the notifications for each item of a feed, until either side closes.
 ///
-/// `next` finds what is told next, from a place in the item on; `write` makes the message of it. That is done when the message before
-/// it was sent and the client has room: whatever a block holds, a subscription has one message in memory.
-pub(crate) async fn serve<T: Clone + Send + 'static, P: Default, Found>(
+/// `next` finds an item's next event and advances a cursor, and `write` serializes that event. An event is serialized
+/// only after the previous one has been sent, so a subscription holds one notification in memory however large the
+/// block is.
+pub(crate) async fn serve<T: Clone + Send + 'static, P: Default, Event>(
     sink: &SubscriptionSink,
     subscriber: &Subscriber,
     time_max: Duration,
     mut feed: Receiver<T>,
-    lag: Lag,
-    mut next: impl FnMut(&T, &mut P) -> Result<Option<Found>, RpcError>,
-    mut write: impl FnMut(&T, Found) -> Result<Json, RpcError>,
-) -> End {
+    lag: LagPolicy,
+    mut next: impl FnMut(&T, &mut P) -> Result<Option<Event>, RpcError>,
+    mut write: impl FnMut(&T, Event) -> Result<Json, RpcError>,
+) -> SubscriptionEnd {
     loop {
         let item = tokio::select! {
-            () = sink.closed() => return End::Closed,
+            () = sink.closed() => return SubscriptionEnd::Closed,
             item = feed.recv() => match item {
                 Ok(item) => item,
                 Err(RecvError::Lagged(_)) => match lag {
-                    Lag::Ends => return End::TooSlow,
-                    Lag::Skips => continue,
+                    LagPolicy::Ends => return SubscriptionEnd::TooSlow,
+                    LagPolicy::Skips => continue,
                 },
-                Err(RecvError::Closed) => return End::Closed,
+                Err(RecvError::Closed) => return SubscriptionEnd::Closed,
             },
         };
-        let mut place = P::default();
+        let mut cursor = P::default();
         loop {
-            let found = match next(&item, &mut place) {
-                Ok(Some(found)) => found,
+            let event = match next(&item, &mut cursor) {
+                Ok(Some(event)) => event,
                 Ok(None) => break,
-                Err(_) => return End::Closed,
+                Err(_) => return SubscriptionEnd::Closed,
             };
-            // The item stays in memory until it is told: who is that far behind has lost the next ones already.
-            let is_behind = matches!(lag, Lag::Ends) && feed.len() > SUBSCRIPTION_BLOCKS_MAX;
-            if is_behind || !subscriber.has_room() {
-                return End::TooSlow;
+            // The item stays in memory until it is sent. A subscriber that lags this far has already lost the following
+            // items.
+            let is_behind = matches!(lag, LagPolicy::Ends) && feed.len() > SUBSCRIPTION_BLOCKS_MAX;
+            if is_behind || !subscriber.has_capacity() {
+                return SubscriptionEnd::TooSlow;
             }
-            let Ok(message) = write(&item, found) else { return End::Closed };
-            subscriber.owe(&message);
+            let Ok(message) = write(&item, event) else { return SubscriptionEnd::Closed };
+            subscriber.charge_response(&message);
             if sink.send_timeout(message, time_max).await.is_err() {
-                return if sink.is_closed() { End::Closed } else { End::TooSlow };
+                return if sink.is_closed() { SubscriptionEnd::Closed } else { SubscriptionEnd::TooSlow };
             }
         }
     }
 }
 
-/// For [`serve`]: an item that is told by one message.
-pub(crate) fn once<T>(_: &T, is_told: &mut bool) -> Result<Option<()>, RpcError> {
-    Ok((!std::mem::replace(is_told, true)).then_some(()))
+/// A `next` function for [`serve`] that yields exactly one notification per item.
+pub(crate) fn once<T>(_: &T, is_sent: &mut bool) -> Result<Option<()>, RpcError> {
+    Ok((!std::mem::replace(is_sent, true)).then_some(()))
 }
 
-/// Says so if a subscription ended because of its reader.
-pub(crate) fn ended(sink: &SubscriptionSink, end: &End) {
-    if let End::TooSlow = end {
-        tracing::warn!(connection = sink.connection_id().0, "subscription dropped: its reader is too slow");
+/// Logs a warning if the subscription ended because its client was too slow.
+pub(crate) fn log_end(sink: &SubscriptionSink, end: &SubscriptionEnd) {
+    if let SubscriptionEnd::TooSlow = end {
+        tracing::warn!(connection = sink.connection_id().0, "dropped subscription of slow client");
     }
 }
 
@@ -129,32 +131,32 @@ mod tests {
     use tokio::sync::broadcast;
 
     #[tokio::test]
-    async fn a_message_is_written_when_the_one_before_it_was_sent() {
+    async fn serializes_notification_only_after_previous_is_sent() {
         let written = Arc::new(AtomicUsize::default());
         let mut module = RpcModule::from_arc(written.clone());
         let served = module.register_subscription("begin", "message", "end", |_, pending, written, _| async move {
             let Ok(sink) = pending.accept().await else { return };
-            let subscriber = Subscriber { caller: None, _share: None };
-            // A block with a thousand messages.
+            let subscriber = Subscriber { caller: None, _reservation: None };
+            // Simulate a block with 1,000 notifications.
             let (heads, feed) = broadcast::channel::<usize>(1);
             heads.send(1_000).unwrap();
-            let next = |count: &usize, told: &mut usize| {
-                *told += 1;
-                Ok((*told <= *count).then_some(*told))
+            let next = |count: &usize, sent: &mut usize| {
+                *sent += 1;
+                Ok((*sent <= *count).then_some(*sent))
             };
             let write = |_: &usize, message: usize| {
                 written.fetch_add(1, Ordering::Relaxed);
                 json(&message)
             };
-            serve(&sink, &subscriber, Duration::from_secs(60), feed, Lag::Ends, next, write).await;
+            serve(&sink, &subscriber, Duration::from_secs(60), feed, LagPolicy::Ends, next, write).await;
         });
         served.unwrap();
         let mut subscription = module.subscribe("begin", EmptyServerParams::new(), 1).await.unwrap();
-        for wanted in 1..=10 {
+        for expected in 1..=10 {
             let (message, _) = subscription.next::<usize>().await.unwrap().unwrap();
-            assert_eq!(message, wanted);
-            // One is in the connection's queue, one waits for it.
-            assert!(written.load(Ordering::Relaxed) <= wanted + 2);
+            assert_eq!(message, expected);
+            // One notification is in the connection's queue, and another is waiting to enter it.
+            assert!(written.load(Ordering::Relaxed) <= expected + 2);
         }
     }
 }

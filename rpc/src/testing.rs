@@ -1,5 +1,5 @@
-//! `testing_`: a block that is built and forgotten, for those who make tests of Ethereum's rules. Off unless an operator
-//! turns it on.
+//! The `testing` namespace, which builds a block without storing it, for generating Ethereum test cases. It is disabled
+//! by default.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -25,7 +25,7 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "testing_buildBlockV1", 4, build)
 }
 
-/// `PayloadAttributesV3` of the Engine API.
+/// The `PayloadAttributesV3` object of the Engine API.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PayloadAttributes {
@@ -38,7 +38,7 @@ struct PayloadAttributes {
 
 fn build(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     if api.spec().pervade().is_some() {
-        return Err(RpcError::Execution { reason: "blocks of this chain are made by its validators only".into() });
+        return Err(RpcError::Execution { reason: "only validators can build blocks on this chain".into() });
     }
     let parent: B256 = arguments.required::<Fixed<32>>(0)?.into();
     if parent != api.storage().head().hash {
@@ -77,7 +77,7 @@ fn build(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     }))
 }
 
-/// The pool's transactions but those with blobs, which it does not keep.
+/// The pool's best transactions, without blob transactions, whose blobs the pool does not store.
 struct WithoutBlobs(BestTransactions);
 
 impl TransactionSource for WithoutBlobs {
@@ -87,16 +87,16 @@ impl TransactionSource for WithoutBlobs {
             if !best.transaction.is_eip4844() {
                 return Some(best);
             }
-            self.0.refuse();
+            self.0.skip_sender();
         }
     }
 
-    fn refuse(&mut self) {
-        self.0.refuse();
+    fn skip_sender(&mut self) {
+        self.0.skip_sender();
     }
 }
 
-/// `ExecutionPayloadV3` of the Engine API.
+/// Serializes a block as the `ExecutionPayloadV3` object of the Engine API.
 fn payload(block: &RecoveredBlock) -> serde_json::Value {
     let (header, body) = (block.header(), &block.block.body);
     let transactions = body.transactions.iter().map(|transaction| Bytes::from(transaction.encoded_2718()));

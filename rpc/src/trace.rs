@@ -1,5 +1,5 @@
-//! `trace_`: the calls inside transactions as Parity told them, which indexers and explorers read. Costs much: off unless an
-//! operator turns it on.
+//! The `trace` namespace, which serves Parity-style call traces to indexers and explorers. It is expensive, so it is
+//! disabled by default.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -7,7 +7,7 @@ use crate::{
     convert::{BlockArguments, CallArguments, StateArguments, block_overrides, call_request, state_overrides},
     limits::{SIMULATED_CALLS_MAX, TRACE_BLOCKS_MAX, TRACE_RESULTS_MAX},
     params::{Arguments, Data, Fixed, Number64},
-    replay::{TraceText, locate, replay},
+    replay::{TraceWriter, locate, replay},
 };
 use alloy_consensus::{Transaction as _, transaction::SignerRecoverable};
 use alloy_eips::eip2718::Decodable2718;
@@ -23,17 +23,22 @@ use serde::Deserialize;
 use std::time::Instant;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    heavy(module, "trace_transaction", 1, |api, arguments| TraceText::of(api, &of_transaction(api, arguments)?))?;
+    heavy(module, "trace_transaction", 1, |api, arguments| {
+        TraceWriter::serialize(api, &transaction_traces(api, arguments)?)
+    })?;
     heavy(module, "trace_get", 2, |api, arguments| {
-        let place: Vec<Number64> = arguments.required(1)?;
-        let is_there = |trace: &LocalizedTransactionTrace| {
-            trace.trace.trace_address.iter().map(|index| *index as u64).eq(place.iter().map(|index| index.0))
+        let trace_address: Vec<Number64> = arguments.required(1)?;
+        let is_at_address = |trace: &LocalizedTransactionTrace| {
+            trace.trace.trace_address.iter().map(|index| *index as u64).eq(trace_address.iter().map(|index| index.0))
         };
-        TraceText::of(api, &of_transaction(api, arguments)?.and_then(|traces| traces.into_iter().find(is_there)))
+        TraceWriter::serialize(
+            api,
+            &transaction_traces(api, arguments)?.and_then(|traces| traces.into_iter().find(is_at_address)),
+        )
     })?;
     heavy(module, "trace_block", 1, |api, arguments| {
         let Some(block) = api.block(arguments.required(0)?)? else { return json(&()) };
-        TraceText::of(api, &of_block(api, &block)?)
+        TraceWriter::serialize(api, &block_traces(api, &block)?)
     })?;
     heavy(module, "trace_filter", 1, filter)?;
     heavy(module, "trace_replayTransaction", 2, replay_transaction)?;
@@ -45,11 +50,11 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "trace_callMany", 2, |api, arguments| {
         let calls: Vec<(CallArguments, HashSet<TraceType>)> = arguments.required(0)?;
         if calls.len() > SIMULATED_CALLS_MAX {
-            return Err(RpcError::LimitExceeded { what: "calls", limit: SIMULATED_CALLS_MAX as u64 });
+            return Err(RpcError::LimitExceeded { what: "calls per request are", limit: SIMULATED_CALLS_MAX as u64 });
         }
         let calls = calls.into_iter().map(|(call, types)| Ok((call_request(call)?, types)));
         let calls = calls.collect::<Result<Vec<_>, RpcError>>()?;
-        TraceText::of(api, &traces(api, &calls, arguments.optional(1)?, None, None)?)
+        TraceWriter::serialize(api, &traces(api, &calls, arguments.optional(1)?, None, None)?)
     })?;
     heavy(module, "trace_rawTransaction", 3, |api, arguments| {
         let Data(encoded) = arguments.required(0)?;
@@ -59,12 +64,15 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     })
 }
 
-/// What is asked for: `trace`, `vmTrace`, `stateDiff`.
+/// Parses the requested trace types: `trace`, `vmTrace` and `stateDiff`.
 fn types(arguments: &Arguments<'_>) -> Result<HashSet<TraceType>, RpcError> {
     arguments.required(1)
 }
 
-fn of_transaction(api: &Api, arguments: &Arguments<'_>) -> Result<Option<Vec<LocalizedTransactionTrace>>, RpcError> {
+fn transaction_traces(
+    api: &Api,
+    arguments: &Arguments<'_>,
+) -> Result<Option<Vec<LocalizedTransactionTrace>>, RpcError> {
     let hash: B256 = arguments.required::<Fixed<32>>(0)?.into();
     let Some((block, index)) = locate(api, &hash)? else { return Ok(None) };
     let mut found = None;
@@ -77,9 +85,9 @@ fn of_transaction(api: &Api, arguments: &Arguments<'_>) -> Result<Option<Vec<Loc
     Ok(found)
 }
 
-fn of_block(api: &Api, block: &RecoveredBlock) -> Result<Vec<LocalizedTransactionTrace>, RpcError> {
+fn block_traces(api: &Api, block: &RecoveredBlock) -> Result<Vec<LocalizedTransactionTrace>, RpcError> {
     let mut found = Vec::new();
-    // Also block 0, where nothing ran.
+    // An empty block, such as genesis, has nothing to replay.
     if block.senders.is_empty() {
         return Ok(found);
     }
@@ -92,7 +100,7 @@ fn of_block(api: &Api, block: &RecoveredBlock) -> Result<Vec<LocalizedTransactio
     Ok(found)
 }
 
-/// What `trace_filter` looks for. Blocks may be named by tags, as in Erigon, Nethermind and Besu.
+/// The argument of `trace_filter`. Block tags are accepted, as in Erigon, Nethermind and Besu.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct FilterArguments {
@@ -114,7 +122,7 @@ enum Bound {
 }
 
 impl FilterArguments {
-    /// The first and the last block to look at.
+    /// Returns the first and last block to trace.
     fn range(&self, api: &Api) -> Result<(u64, u64), RpcError> {
         let head = api.storage().head().number();
         let resolve = |bound: &Option<Bound>, default| match bound {
@@ -129,7 +137,7 @@ impl FilterArguments {
                 let number = api.number(BlockId::Hash(hash.into()))?.ok_or(RpcError::UnknownBlock)?;
                 Ok((number, number))
             }
-            _ => Err(RpcError::argument(0, "blockHash stands alone, without fromBlock and toBlock")),
+            _ => Err(RpcError::argument(0, "blockHash cannot be combined with fromBlock or toBlock")),
         }
     }
 }
@@ -150,17 +158,17 @@ fn filter(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let matcher = addresses.matcher();
     let (mut skipped, after) = (0, filter.after.unwrap_or(0));
     let count = filter.count.unwrap_or(u64::MAX);
-    let (begun, mut found, mut text) = (Instant::now(), 0, TraceText::new(api));
+    let (started, mut found, mut text) = (Instant::now(), 0, TraceWriter::new(api));
     for number in first..=last {
-        // A block that exceeds a limit by itself is answered alone, as far as it fits: it could not be had otherwise.
+        // The first block is exempt from the result limit, because it could not be fetched otherwise.
         let is_first = number == first;
         let too_many = |limit, unit| {
             let last = number.saturating_sub(1);
             Err(RpcError::LogResults { limit, unit, first, last })
         };
-        api.check_time(begun, first, number)?;
+        api.check_time(started, first, number)?;
         let Some(block) = api.storage().block(number)? else { break };
-        for trace in of_block(api, &block)?.into_iter().filter(|trace| matcher.matches(&trace.trace)) {
+        for trace in block_traces(api, &block)?.into_iter().filter(|trace| matcher.matches(&trace.trace)) {
             if skipped < after {
                 skipped += 1;
                 continue;
@@ -192,7 +200,7 @@ fn replay_transaction(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcE
             Ok(())
         })
     })?;
-    TraceText::of(api, &found)
+    TraceWriter::serialize(api, &found)
 }
 
 fn replay_block(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
@@ -200,7 +208,7 @@ fn replay_block(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> 
     let types = types(arguments)?;
     let Some(block) = api.block(id)? else { return json(&()) };
     let transactions = &block.block.body.transactions;
-    let mut text = TraceText::new(api);
+    let mut text = TraceWriter::new(api);
     if !transactions.is_empty() {
         replay(api, &block, |environment| {
             replay_traces(environment, &block, 0..transactions.len(), &types, |index, full_trace| {
@@ -212,11 +220,11 @@ fn replay_block(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> 
     text.finish_list()
 }
 
-/// Arguments after the request: types, block, state overrides, block overrides.
+/// Traces a call. The remaining arguments are the trace types, the block, the state overrides and the block overrides.
 fn call(api: &Api, arguments: &Arguments<'_>, request: CallRequest) -> Result<Json, RpcError> {
     let calls = [(request, types(arguments)?)];
     let found = traces(api, &calls, arguments.optional(2)?, arguments.optional(3)?, arguments.optional(4)?)?;
-    TraceText::of(api, &found.first())
+    TraceWriter::serialize(api, &found.first())
 }
 
 fn traces(
@@ -239,7 +247,7 @@ fn traces(
     Ok(call_traces(&environment, calls)?)
 }
 
-/// A signed transaction as a call.
+/// Converts a signed transaction to a call request.
 fn as_request(transaction: &Transaction) -> Result<CallRequest, RpcError> {
     let sender = transaction.recover_signer().map_err(|_| RpcError::argument(0, "invalid sender"))?;
     let dynamic = transaction.is_dynamic_fee();

@@ -1,4 +1,4 @@
-//! `web3_`: the node's name, and a hash function.
+//! The `web3` namespace, which has the client version and a Keccak-256 function.
 use crate::{
     RpcError,
     api::{Module, json, light},

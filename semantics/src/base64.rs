@@ -1,8 +1,8 @@
-//! base64 and base64url, RFC 4648: how JSON carries bytes.
+//! base64 and base64url (RFC 4648), which JSON payloads use for binary data.
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Without padding.
+/// Encodes bytes as base64url without padding.
 pub(crate) fn encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().saturating_mul(4).div_ceil(3));
     for chunk in bytes.chunks(3) {
@@ -17,7 +17,8 @@ pub(crate) fn encode(bytes: &[u8]) -> String {
     text
 }
 
-/// With or without padding; both alphabets. `None` if it is not base64, or has bits set that mean nothing.
+/// Decodes either alphabet, with or without padding. Returns `None` if the input is invalid or has nonzero trailing
+/// bits.
 pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
     let digits = text.strip_suffix("==").or_else(|| text.strip_suffix('=')).unwrap_or(text);
     let mut bytes = Vec::with_capacity(digits.len());
@@ -56,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn vectors_of_the_rfc() {
+    fn matches_rfc_test_vectors() {
         for (bytes, text) in [
             ("", ""),
             ("f", "Zg"),
@@ -70,8 +71,8 @@ mod tests {
             assert_eq!(decode(text).as_deref(), Some(bytes.as_bytes()));
         }
         assert_eq!(decode("Zg=="), Some(b"f".to_vec()));
-        for wrong in ["Z", "Zh", "Z*", "Zm9"] {
-            assert_eq!(decode(wrong), None, "{wrong}");
+        for invalid in ["Z", "Zh", "Z*", "Zm9"] {
+            assert_eq!(decode(invalid), None, "{invalid}");
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Unit codes of UN/CEFACT Recommendation 20 as UCUM: those whose units UCUM has exactly.
+//! Translates UN/CEFACT Recommendation 20 unit codes that have an exact UCUM equivalent.
 use std::{collections::BTreeMap, sync::LazyLock};
 
-/// A code and its unit in each line.
+/// The translation table. Each line of the data file holds a code and its UCUM unit.
 static CODES: LazyLock<BTreeMap<&'static str, &'static str>> =
     LazyLock::new(|| include_str!("../data/cefact.txt").lines().filter_map(|line| line.split_once(' ')).collect());
 
-/// UCUM's name of a code. None: unknown, or without an exact UCUM unit.
-pub(crate) fn ucum_of(code: &str) -> Option<&'static str> {
+/// Returns the UCUM unit for a code, or `None` if the code is unknown or has no exact equivalent.
+pub(crate) fn to_ucum(code: &str) -> Option<&'static str> {
     CODES.get(code).copied()
 }
 
@@ -16,14 +16,14 @@ mod tests {
     use crate::ucum::Unit;
 
     #[test]
-    fn every_code_is_a_unit_of_ucum() {
-        let wrong: Vec<_> = CODES.iter().filter(|(_, ucum)| Unit::parse(ucum).is_err()).collect();
-        assert!(wrong.is_empty(), "{wrong:?}");
+    fn all_codes_map_to_valid_ucum() {
+        let invalid: Vec<_> = CODES.iter().filter(|(_, ucum)| Unit::parse(ucum).is_err()).collect();
+        assert!(invalid.is_empty(), "{invalid:?}");
         assert_eq!(CODES.len(), include_str!("../data/cefact.txt").lines().count());
     }
 
     #[test]
-    fn codes_mean_what_the_recommendation_says() {
+    fn codes_match_the_recommendation() {
         for (code, ucum) in [
             ("CEL", Some("Cel")),
             ("KWH", Some("kW.h")),
@@ -32,11 +32,11 @@ mod tests {
             ("4L", Some("MBy")),
             ("C37", Some("kbit")),
             ("C81", Some("rad")),
-            // Dose, and a logarithm.
+            // A dose and a logarithmic unit have no exact equivalent.
             ("E27", None),
             ("Q30", None),
         ] {
-            assert_eq!(ucum_of(code), ucum, "{code}");
+            assert_eq!(to_ucum(code), ucum, "{code}");
         }
     }
 }

@@ -1,99 +1,99 @@
-//! What can be wrong: with a model, a mapping, a payload, or a number.
+//! The crate's error type.
 use crate::json::quoted;
 use alloy_primitives::B256;
 
-/// What a whole payload has too much of, not one value.
+/// The label of the step limit. Exceeding it fails the whole payload, not just one value.
 pub(crate) const STEPS: &str = "steps";
-/// See [`STEPS`].
+/// The label of the observation limit. Exceeding it fails the whole payload, not just one value.
 pub(crate) const OBSERVATIONS: &str = "observations";
 
-/// Why something has no result.
+/// An error from validating a model, compiling a mapping, decoding a payload or converting a number.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// A model that breaks a rule.
+    /// The model is invalid.
     #[error("invalid model: {at}: {reason}")]
     InvalidModel {
-        /// Where, as a JSON pointer or a field's name.
+        /// The location of the error, as a JSON pointer or a field name.
         at: String,
-        /// What to change.
+        /// A description of the problem.
         reason: String,
     },
-    /// A mapping document that breaks a rule.
+    /// The mapping document is invalid.
     #[error("invalid mapping: {at}: {reason}")]
     InvalidMapping {
-        /// Where: a JSON pointer into the document, or `byte N` if it is not JSON.
+        /// The location of the error: a JSON pointer into the document, or `byte N` if the document is not valid JSON.
         at: String,
-        /// What to change.
+        /// A description of the problem.
         reason: String,
     },
-    /// A query outside RFC 9535, or one that is not allowed here.
+    /// A JSONPath query violates RFC 9535 or uses an unsupported feature.
     #[error("invalid query at byte {offset}: {reason}")]
     InvalidQuery {
-        /// Byte of the query.
+        /// The byte offset in the query.
         offset: usize,
-        /// What is wrong.
+        /// A description of the problem.
         reason: &'static str,
     },
-    /// A payload that is not of its format.
+    /// The payload is not valid in its format.
     #[error("malformed payload at byte {offset}: {reason}")]
     MalformedPayload {
-        /// Byte of the payload.
+        /// The byte offset in the payload. For SenML and EPCIS errors it can be the index of the record or event.
         offset: usize,
-        /// What is wrong.
+        /// A description of the problem.
         reason: &'static str,
     },
-    /// A unit that UCUM does not know, or that has no exact conversion.
+    /// A unit is not valid UCUM or has no exact conversion.
     #[error("unit {}: {reason}", quoted(.unit))]
     InvalidUnit {
-        /// The unit.
+        /// The unit expression.
         unit: String,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// Units of different dimensions.
-    #[error("{} does not convert to {}", quoted(.from), quoted(.to))]
+    /// Two units have different dimensions.
+    #[error("cannot convert {} to {}", quoted(.from), quoted(.to))]
     Incommensurable {
-        /// Unit to convert from.
+        /// The source unit.
         from: String,
-        /// Unit to convert to.
+        /// The target unit.
         to: String,
     },
-    /// The result needs more digits than it may have.
-    #[error("the result needs more digits than asked for")]
+    /// The result cannot be represented exactly at the requested precision.
+    #[error("the result cannot be represented exactly at the requested precision")]
     Inexact,
-    /// The value of a property is outside its range.
+    /// A value is outside its property's range.
     #[error("{value} is {limit} of {iri}")]
     OutOfRange {
-        /// Keccak-256 of the property's IRI.
+        /// The Keccak-256 hash of the property's IRI.
         property: B256,
-        /// The property.
+        /// The property's IRI.
         iri: String,
         /// The value, in the property's unit.
         value: String,
-        /// Which limit it breaks: `above 100, the maximum`.
+        /// The violated bound, for example `above 100, the maximum`.
         limit: String,
     },
-    /// A value of another kind than the one that is needed.
-    #[error("{needed} is needed, not {found}")]
+    /// A value has the wrong type or format.
+    #[error("expected {needed}, found {found}")]
     InvalidValue {
-        /// What is needed.
+        /// A description of the expected value.
         needed: &'static str,
-        /// What is there.
+        /// A description of the actual value.
         found: String,
     },
-    /// A value that must be there is not.
+    /// A required value is missing.
     #[error("no value")]
     NoValue,
-    /// One of [`limits`](crate::limits).
+    /// The input exceeds one of the [`limits`](crate::limits).
     #[error("{what} exceed the limit of {limit}")]
     LimitExceeded {
-        /// What there is too much of.
+        /// The quantity that is limited.
         what: &'static str,
-        /// How much is allowed.
+        /// The maximum amount.
         limit: u64,
     },
-    /// The [`Meter`](crate::Meter) refused to go on.
-    #[error("out of work")]
+    /// The [`Meter`](crate::Meter) ran out of budget.
+    #[error("work budget exhausted")]
     OutOfWork,
 }
 
@@ -106,8 +106,8 @@ impl Error {
         Self::InvalidMapping { at: at.into(), reason: reason.into() }
     }
 
-    /// Whether only one value is wrong, and the rest of a payload can count.
-    pub(crate) fn is_of_one_value(&self) -> bool {
+    /// Returns whether the error affects only one value, so that the rest of the payload can still be used.
+    pub(crate) fn affects_one_value(&self) -> bool {
         match self {
             Self::OutOfWork => false,
             Self::LimitExceeded { what, .. } => !matches!(*what, STEPS | OBSERVATIONS),
@@ -125,12 +125,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_of_a_payload_are_told_as_they_are() {
-        // A mark without its letter, and a sign that older compilers do not know.
+    fn quotes_payload_strings_without_unicode_escapes() {
+        // A combining mark without a base letter, and a character that older compilers' Unicode tables lack.
         let unit = "\u{301}\u{1fae9}\"\\\n".to_owned();
         let error = Error::InvalidUnit { unit, reason: "unknown".to_owned() };
         assert_eq!(error.to_string(), "unit \"\u{301}\u{1fae9}\\\"\\\\\\n\": unknown");
         let error = Error::Incommensurable { from: "m".to_owned(), to: "°".to_owned() };
-        assert_eq!(error.to_string(), "\"m\" does not convert to \"°\"");
+        assert_eq!(error.to_string(), "cannot convert \"m\" to \"°\"");
     }
 }

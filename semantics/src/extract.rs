@@ -1,4 +1,4 @@
-//! One value out of a document, without a mapping.
+//! Extracts a single value from a document without a mapping.
 use crate::{
     cbor,
     error::Error,
@@ -13,26 +13,26 @@ use crate::{
 };
 use num_bigint::BigInt;
 
-/// What [`extract`] found.
+/// A value returned by [`extract`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Extracted {
-    /// `number * 10^exponent`, with the fewest digits.
+    /// The number `number * 10^exponent`, without trailing zeros in `number`.
     Number {
-        /// Fits an `int256`.
+        /// The significand.
         number: alloy_primitives::I256,
-        /// Fits an `int8`.
+        /// The decimal exponent.
         exponent: i8,
     },
-    /// Text.
+    /// A string.
     Text(String),
-    /// Truth.
+    /// A boolean.
     Bool(bool),
-    /// Bytes.
+    /// A byte string.
     Bytes(Vec<u8>),
 }
 
 impl Extracted {
-    /// What kind of value it is.
+    /// Returns the type of the value.
     pub fn kind(&self) -> ValueKind {
         match self {
             Self::Number { .. } => ValueKind::Number,
@@ -43,12 +43,13 @@ impl Extracted {
     }
 }
 
-/// The value at a singular query of RFC 9535. SenML packs, too, are read as they are written; base fields are not resolved.
+/// Returns the value that a singular JSONPath query (RFC 9535) selects. A SenML pack is queried as is, without
+/// resolving its base fields.
 ///
 /// # Errors
-/// [`Error::InvalidQuery`]; [`Error::MalformedPayload`]; [`Error::NoValue`] if nothing is there, or `null`, or an array or an
-/// object; [`Error::Inexact`] for a number that `int256` and `int8` do not hold; [`Error::InvalidMapping`] for formats that
-/// are no trees.
+/// Returns an error if the query or document is invalid, or if the format is not tree-structured. Returns
+/// [`Error::NoValue`] if the query selects nothing, `null`, an array or an object. Returns [`Error::Inexact`] if a
+/// number does not fit an `int256` significand and an `int8` exponent.
 pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Meter) -> Result<Extracted, Error> {
     if document.len() > PAYLOAD_BYTES_MAX {
         return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
@@ -69,15 +70,15 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
         | Format::Sparkplug
         | Format::Text
         | Format::MBus => {
-            return Err(Error::mapping("/format", format!("{} has no values to query", format.name())));
+            return Err(Error::mapping("/format", format!("the {} format does not support queries", format.name())));
         }
     };
     match path.find(&root, &root) {
         Some(Value::Number(number)) => {
-            meter.spend(prices::NUMBER.saturating_mul(NUMBERS))?;
+            meter.spend(prices::NUMBER.saturating_mul(STRIP_COST_FACTOR))?;
             let mut digits = number.number().clone();
             let mut exponent = number.exponent();
-            // Trailing zeros of binary and bignum sources, at most those that int256 has digits.
+            // Floats and bignums may have trailing zeros. Strip a bounded number of them.
             for _ in 0..DIGITS_STRIPPED_MAX {
                 let (quotient, remainder) = num_integer::Integer::div_rem(&digits, &BigInt::from(10));
                 if remainder != BigInt::ZERO || digits == BigInt::ZERO {
@@ -93,41 +94,41 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
             Ok(Extracted::Number { number: to_i256(&digits).ok_or(Error::Inexact)?, exponent })
         }
         Some(Value::Text(text)) => Ok(Extracted::Text(text.clone())),
-        Some(Value::Bool(truth)) => Ok(Extracted::Bool(*truth)),
+        Some(Value::Bool(flag)) => Ok(Extracted::Bool(*flag)),
         Some(Value::Bytes(bytes)) => Ok(Extracted::Bytes(bytes.clone())),
         Some(Value::Null | Value::Array(_) | Value::Object(_)) | None => Err(Error::NoValue),
     }
 }
 
-/// Digits that stripping zeros looks at: binary64 reaches 309.
+/// The maximum number of trailing zeros that are stripped. A binary64 value has up to 309 integer digits.
 const DIGITS_STRIPPED_MAX: usize = 310;
-/// What that costs, in numbers.
-const NUMBERS: u64 = 8;
+/// The cost of stripping zeros, as a multiple of [`prices::NUMBER`].
+const STRIP_COST_FACTOR: u64 = 8;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meter::Counter;
+    use crate::meter::WorkCounter;
     use alloy_primitives::I256;
 
-    fn found(document: &str, path: &str) -> Result<Extracted, Error> {
-        extract(Format::Json, document.as_bytes(), path, &mut Counter::default())
+    fn extract_json(document: &str, path: &str) -> Result<Extracted, Error> {
+        extract(Format::Json, document.as_bytes(), path, &mut WorkCounter::default())
     }
 
     #[test]
-    fn values_are_extracted_with_the_fewest_digits() {
+    fn extracts_values_and_strips_trailing_zeros() {
         let document = r#"{"a":[23.50,1200,0.0,"x",true,null,{}]}"#;
         let number =
             |number: i32, exponent| Ok(Extracted::Number { number: I256::try_from(number).unwrap(), exponent });
-        assert_eq!(found(document, "$.a[0]"), number(235, -1));
-        assert_eq!(found(document, "$.a[1]"), number(12, 2));
-        assert_eq!(found(document, "$.a[2]"), number(0, 0));
-        assert_eq!(found(document, "$.a[3]"), Ok(Extracted::Text("x".into())));
-        assert_eq!(found(document, "$.a[4]"), Ok(Extracted::Bool(true)));
+        assert_eq!(extract_json(document, "$.a[0]"), number(235, -1));
+        assert_eq!(extract_json(document, "$.a[1]"), number(12, 2));
+        assert_eq!(extract_json(document, "$.a[2]"), number(0, 0));
+        assert_eq!(extract_json(document, "$.a[3]"), Ok(Extracted::Text("x".into())));
+        assert_eq!(extract_json(document, "$.a[4]"), Ok(Extracted::Bool(true)));
         for path in ["$.a[5]", "$.a[6]", "$.a", "$.b"] {
-            assert_eq!(found(document, path), Err(Error::NoValue), "{path}");
+            assert_eq!(extract_json(document, path), Err(Error::NoValue), "{path}");
         }
-        assert!(matches!(found(document, "$.a[*]"), Err(Error::InvalidQuery { .. })));
-        assert_eq!(found("[1e200]", "$[0]"), Err(Error::Inexact));
+        assert!(matches!(extract_json(document, "$.a[*]"), Err(Error::InvalidQuery { .. })));
+        assert_eq!(extract_json("[1e200]", "$[0]"), Err(Error::Inexact));
     }
 }

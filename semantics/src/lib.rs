@@ -1,21 +1,28 @@
-//! What heterogeneous devices and contracts say, in one canonical form: exact, bounded, and the same on every node.
+//! Decodes payloads from heterogeneous devices and contracts into canonical observations.
+//!
+//! A [`Model`] lists properties with their units, scales and ranges. A [`Mapping`] describes how to decode one kind of
+//! payload into those properties.
 //!
 //! ```text
 //!                      ┌ json, cbor ── jsonpath ┐
-//!  payload ──bytes──►  │ senml, sparkplug, mbus │    rules of the mapping          model
+//!  payload ──bytes──►  │ senml, sparkplug, mbus │    mapping rules                 model
 //!                      │ binary, protobuf, text ├──► select ─ condition ─ unit ──► scale, range ──► observations
 //!                      │ epcis                  │    enum, expression, time
 //!                      └ abi                    ┘
 //! ```
 //!
-//! What holds:
-//! - Pure functions of their arguments: no clock, file, network or randomness, and no floating point anywhere.
-//! - Numbers are exact. They are rounded only to the scale of a model's property, half to even.
-//! - Nothing runs without end: sizes, nesting, steps and digits have limits ([`limits`]), and work is announced to a
-//!   [`Meter`] before it is done.
-//! - A payload that is not of its format is refused with the byte where that shows.
+//! # Invariants
 //!
-//! Not here: who may define or bind what, where values are kept, and what a unit of work costs.
+//! - All functions are pure, so every node computes the same result. They use no clock, file, network, randomness or
+//!   floating-point arithmetic.
+//! - Numbers are exact. They are only rounded to the scale of a model's property, half to even.
+//! - Sizes, nesting depth, steps and digits are bounded by [`limits`]. Work is charged to a [`Meter`] before it is
+//!   performed.
+//! - A malformed payload is rejected with the byte offset of the error.
+//!
+//! # Non-goals
+//!
+//! This crate does not decide who may define or bind a mapping, store values, or convert work units to gas.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::float_arithmetic,
@@ -47,7 +54,7 @@ mod meter;
 mod model;
 pub mod number;
 mod protobuf;
-mod reading;
+mod raw_value;
 pub mod senml;
 mod sparkplug;
 mod text;
@@ -57,6 +64,8 @@ mod xml;
 pub use error::Error;
 pub use extract::{Extracted, extract};
 pub use identifier::{canonical, subject};
-pub use mapping::{Applied, Explained, Format, LeftOut, Mapping, Observation, Outcome, Said};
-pub use meter::{Counter, Meter, prices};
+pub use mapping::{
+    DecodedPayload, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, ValueRejected,
+};
+pub use meter::{Meter, WorkCounter, prices};
 pub use model::{Model, Property, ValueKind, from_i256, to_i256};

@@ -1,66 +1,71 @@
-//! Every bound of this crate. They are part of the protocol: nodes that differ here disagree on results.
+//! The crate's limits. They are part of consensus: nodes with different limits would compute different results.
 
-/// Payload of a device, bytes: what a transaction of reasonable size carries, and the most that a content result holds.
+/// The maximum size of a payload, in bytes. It fits a reasonably sized transaction and equals the maximum size of a
+/// content result.
 pub const PAYLOAD_BYTES_MAX: usize = 24 * 1024;
-/// Mapping document, bytes.
+/// The maximum size of a mapping or model document, in bytes.
 pub const PROGRAM_BYTES_MAX: usize = 24 * 1024;
-/// Nesting of payloads, of conditions, and of binary layouts. Devices' own formats stay below six.
+/// The maximum nesting depth of payloads, conditions and binary layouts. Real device formats use fewer than six levels.
 pub const DEPTH_MAX: usize = 16;
-/// Messages inside each other: a queue's, a server's, a gateway's, and what the device said.
+/// The maximum number of nested envelopes around a device's payload, such as those of a queue, a server and a gateway.
 pub const CONTENT_DEPTH_MAX: usize = 4;
-/// Nesting of documents that are not payloads (mappings, models, Thing Descriptions).
+/// The maximum nesting depth of mappings, models and Thing Descriptions.
 pub const DOCUMENT_DEPTH_MAX: usize = 64;
-/// Items executed for one payload: fields read, expression nodes, conditions, records, elements.
+/// The maximum number of steps per payload. Each field, expression node, condition, record and element is one step.
 pub const STEPS_MAX: u64 = 4_096;
-/// Significant digits of a number. Every binary64 number fits exactly (at most 767 digits).
+/// The maximum number of significant digits in a number. Every binary64 value fits exactly (at most 767 digits).
 pub const DIGITS_MAX: usize = 1_024;
-/// Magnitude of a decimal exponent. Canonical numbers need less than 300, binary64 numbers less than 1,100.
+/// The maximum magnitude of a decimal exponent. Canonical numbers need less than 300, and binary64 values less than
+/// 1,100.
 pub const EXPONENT_MAX: i32 = 4_096;
-/// Numerator or denominator of an intermediate result, bits.
+/// The maximum size of the numerator or denominator of an intermediate result, in bits.
 pub const RATIONAL_BITS_MAX: u64 = 32_768;
-/// Text of a unit, bytes.
+/// The maximum length of a unit expression, in bytes.
 pub const UNIT_BYTES_MAX: usize = 256;
-/// Nesting of parentheses in a unit.
+/// The maximum nesting depth of parentheses in a unit expression.
 pub const UNIT_DEPTH_MAX: usize = 16;
-/// Exponent of one factor of a unit, and of a base dimension of the whole. Beyond it nothing is physical.
+/// The maximum exponent of a unit component, and of each base dimension of a whole unit. No physical unit needs more.
 pub const UNIT_EXPONENT_MAX: i32 = 99;
-/// Numerator or denominator of a unit's factor, bits.
+/// The maximum size of the numerator or denominator of a unit's factor, in bits.
 pub const UNIT_BITS_MAX: u64 = 8_192;
-/// Properties of a model.
+/// The maximum number of properties in a model.
 pub const PROPERTIES_MAX: usize = 64;
-/// IRI, bytes.
+/// The maximum length of an IRI, in bytes.
 pub const IRI_BYTES_MAX: usize = 256;
-/// A number in a mapping document, bits with its power of ten: as many as programs write binary64 numbers with.
+/// The maximum size of a number in a mapping document, in bits, including its power of ten. It fits any binary64 value
+/// as programs usually print it.
 pub const CONSTANT_BITS_MAX: u64 = 1_536;
-/// Rules of a mapping.
+/// The maximum number of rules in a mapping.
 pub const RULES_MAX: usize = 128;
-/// Observations of one payload.
+/// The maximum number of observations per payload.
 pub const OBSERVATIONS_MAX: usize = 256;
-/// Elements of an array of Sparkplug that become records. A longer one stays bytes: it would use up the steps of its message.
+/// The maximum length of a Sparkplug array that is expanded into records. A longer array remains a byte string, because
+/// expanding it would use up the message's steps.
 pub const ARRAY_ELEMENTS_MAX: usize = 64;
-/// Text or bytes of one observation.
+/// The maximum length of an observation's string or byte string value, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1_024;
-/// Query, expression or signature in a mapping, bytes.
+/// The maximum length of a query, expression, pattern or signature in a mapping, in bytes.
 pub const SELECTOR_BYTES_MAX: usize = 1_024;
-/// Names and indices of a singular query.
+/// The maximum number of names and indices in a singular query.
 pub const QUERY_SEGMENTS_MAX: usize = 32;
-/// Nesting of filter expressions in a query.
+/// The maximum nesting depth of filter expressions in a query.
 pub const QUERY_DEPTH_MAX: usize = 32;
-/// Nodes of one expression.
+/// The maximum number of nodes in an expression.
 pub const EXPRESSION_NODES_MAX: usize = 128;
-/// Magnitude of an exponent in an expression: what scale factors of meters have room for.
+/// The maximum magnitude of an integer exponent in an expression. It covers the scale factors that meters use.
 pub const POWER_MAX: u32 = 128;
-/// Fields of a schema of Protocol Buffers.
+/// The maximum number of fields in a Protocol Buffers schema.
 pub const PROTOBUF_FIELDS_MAX: usize = 256;
-/// A name in such a schema: one byte of a payload can copy it.
+/// The maximum length of a name in a Protocol Buffers schema, in bytes. A single payload byte can cause the name to be
+/// copied.
 pub const PROTOBUF_NAME_BYTES_MAX: usize = 128;
-/// Raw values that mean that there is none.
+/// The maximum number of sentinel values in an `absent` list.
 pub const ABSENT_VALUES_MAX: usize = 64;
-/// Points of a table.
+/// The maximum number of points in a lookup table.
 pub const TABLE_POINTS_MAX: usize = 256;
-/// Width of one binary number, bits.
+/// The maximum width of a numeric binary field, in bits.
 pub const FIELD_BITS_MAX: u64 = 256;
 
 const _: () = assert!(DEPTH_MAX < DOCUMENT_DEPTH_MAX);
-// Two numbers at their limits can still be multiplied.
+// Two numbers of maximum size can still be multiplied.
 const _: () = assert!(RATIONAL_BITS_MAX > 2 * 4 * (EXPONENT_MAX as u64 + DIGITS_MAX as u64) / 2);

@@ -1,14 +1,15 @@
-//! MessagePack, read into the tree of values that JSON and CBOR have.
+//! Decodes MessagePack into the same value tree as JSON and CBOR.
 //!
 //! ```text
-//!  integers, floats                 number: what they exactly are; infinities and NaN are null
-//!  str, bin                         text, bytes
-//!  array, map                       array, object; an integer key is the name of its digits, bytes that of 0x and theirs
-//!  the extension timestamp          seconds since 1970
+//!  integers, floats                 exact numbers; null for infinities and NaN
+//!  str, bin                         string, bytes
+//!  array, map                       array, object; integer keys become decimal names, bin keys 0x-prefixed hex
+//!  timestamp extension              seconds since 1970
 //!  any other extension              its bytes
 //! ```
 //!
-//! Equal keys and other keys are refused, and lengths beyond the payload before anything is reserved for them.
+//! Duplicate keys and keys of other types are rejected. A length that exceeds the remaining input is rejected before
+//! any memory is allocated.
 use crate::{
     error::Error,
     json::Value,
@@ -17,26 +18,27 @@ use crate::{
 use alloy_primitives::hex;
 use std::collections::BTreeMap;
 
-/// Reads one object. Arrays and maps nest at most `depth_max` times.
+/// Decodes one object. Arrays and maps may be nested `depth_max` levels deep.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where it leaves the specification; [`Error::LimitExceeded`] for nesting.
+/// Returns [`Error::MalformedPayload`] if the input is invalid, and [`Error::LimitExceeded`] if it is nested too
+/// deeply.
 pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
-    let mut reader = Reader { bytes, at: 0, depth_max };
+    let mut reader = MessagePackReader { bytes, at: 0, depth_max };
     let value = reader.item(0)?;
-    if reader.at < bytes.len() { Err(Error::payload(reader.at, "bytes after the object")) } else { Ok(value) }
+    if reader.at < bytes.len() { Err(Error::payload(reader.at, "trailing bytes after the object")) } else { Ok(value) }
 }
 
-/// The type of the extension that is a time.
+/// The type code of the timestamp extension.
 const TIMESTAMP: u8 = 0xff;
 
-struct Reader<'a> {
+struct MessagePackReader<'a> {
     bytes: &'a [u8],
     at: usize,
     depth_max: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> MessagePackReader<'a> {
     fn item(&mut self, depth: usize) -> Result<Value, Error> {
         let at = self.at;
         let first = u8::try_from(self.unsigned(1)?).unwrap_or_default();
@@ -76,32 +78,32 @@ impl<'a> Reader<'a> {
                 self.map(length, depth)?
             }
             0xe0..=0xff => Value::Number(Decimal::from(i64::from(first.cast_signed()))),
-            0xc1 => return Err(Error::payload(at, "a byte that is never used")),
+            0xc1 => return Err(Error::payload(at, "reserved type byte 0xc1")),
         })
     }
 
     fn array(&mut self, length: u64, depth: usize) -> Result<Value, Error> {
-        let depth = self.deeper(depth)?;
-        self.plausible(length)?;
+        let depth = self.nested_depth(depth)?;
+        self.check_length(length)?;
         (0..length).map(|_| self.item(depth)).collect::<Result<_, _>>().map(Value::Array)
     }
 
     fn map(&mut self, length: u64, depth: usize) -> Result<Value, Error> {
-        let depth = self.deeper(depth)?;
-        self.plausible(length.saturating_mul(2))?;
+        let depth = self.nested_depth(depth)?;
+        self.check_length(length.saturating_mul(2))?;
         let mut members = BTreeMap::new();
         for _ in 0..length {
             let at = self.at;
             let name = match self.item(depth)? {
                 Value::Text(name) => name,
                 Value::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
-                // Integers only: another number would have other spellings.
+                // Only integers are allowed, because other numbers have several encodings.
                 Value::Number(number) if !matches!(self.bytes.get(at), Some(0xca | 0xcb)) => number.to_string(),
-                _ => return Err(Error::payload(at, "a key is text, bytes or an integer")),
+                _ => return Err(Error::payload(at, "map key must be a string, byte string or integer")),
             };
             let value = self.item(depth)?;
             if members.insert(name, value).is_some() {
-                return Err(Error::payload(at, "a key stands twice in a map"));
+                return Err(Error::payload(at, "duplicate map key"));
             }
         }
         Ok(Value::Object(members))
@@ -109,7 +111,8 @@ impl<'a> Reader<'a> {
 
     fn text(&mut self, length: u64) -> Result<Value, Error> {
         let at = self.at;
-        let text = std::str::from_utf8(self.take(length)?).map_err(|_| Error::payload(at, "text is not UTF-8"))?;
+        let text =
+            std::str::from_utf8(self.take(length)?).map_err(|_| Error::payload(at, "string is not valid UTF-8"))?;
         Ok(Value::Text(text.to_owned()))
     }
 
@@ -130,26 +133,26 @@ impl<'a> Reader<'a> {
         seconds.add(&Decimal::new(nanoseconds, -9)?).map(Value::Number)
     }
 
-    fn deeper(&self, depth: usize) -> Result<usize, Error> {
+    fn nested_depth(&self, depth: usize) -> Result<usize, Error> {
         if depth >= self.depth_max {
             return Err(Error::limit("nested values", self.depth_max));
         }
         Ok(depth.saturating_add(1))
     }
 
-    /// Each object has a byte at least: more of them than bytes cannot be.
-    fn plausible(&self, length: u64) -> Result<(), Error> {
-        let left = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
-        if length > left { Err(Error::payload(self.at, "a length beyond the end of the payload")) } else { Ok(()) }
+    /// Rejects an element count that the remaining input cannot hold, given that each element takes at least one byte.
+    fn check_length(&self, length: u64) -> Result<(), Error> {
+        let remaining = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
+        if length > remaining { Err(Error::payload(self.at, "length exceeds the remaining payload")) } else { Ok(()) }
     }
 
-    /// An unsigned number of up to eight bytes, the highest first.
+    /// Reads a big-endian unsigned integer of up to eight bytes.
     fn unsigned(&mut self, width: usize) -> Result<u64, Error> {
         let bytes = self.take(u64::try_from(width).unwrap_or(u64::MAX))?;
         Ok(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
-    /// The same in two's complement.
+    /// Reads a big-endian two's complement integer of up to eight bytes.
     fn signed(&mut self, width: usize) -> Result<Decimal, Error> {
         let spare = u32::try_from(64usize.saturating_sub(width.saturating_mul(8))).unwrap_or(0);
         let number = self.unsigned(width)?.wrapping_shl(spare).cast_signed();
@@ -158,7 +161,7 @@ impl<'a> Reader<'a> {
 
     fn take(&mut self, count: u64) -> Result<&'a [u8], Error> {
         let end = self.at.saturating_add(usize::try_from(count).unwrap_or(usize::MAX));
-        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "the payload ends early"))?;
+        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "unexpected end of payload"))?;
         self.at = end;
         Ok(bytes)
     }
@@ -173,9 +176,9 @@ mod tests {
         parse(&hex::decode(digits.replace(' ', "")).unwrap(), DEPTH_MAX)
     }
 
-    /// Written by msgpack 1.1 (PyPI).
+    /// The inputs were encoded by msgpack 1.1 (PyPI).
     #[test]
-    fn every_kind_is_read() {
+    fn decodes_all_types() {
         for (bytes, expected) in [
             ("82 a174 cb4035800000000000 a168 30", r#"{"h":48,"t":21.5}"#),
             (
@@ -187,7 +190,7 @@ mod tests {
             ("93 d902c3a9 da000161 db0000000162", r#"["é","a","b"]"#),
             ("92 dc0001 01 dd00000001 02", "[[1],[2]]"),
             ("92 de0001 01 02 df00000001 a161 03", r#"[{"1":2},{"a":3}]"#),
-            // 2026-12-18T16:00:00Z, with half a second, and before 1970.
+            // 2026-12-18T16:00:00Z, the same time plus half a second, and a time before 1970.
             ("93 d6ff6b255880 d7ff773594006b255880 c70cff 00000000 ffffffffffffffff", "[1797609600,1797609600.5,-1]"),
         ] {
             assert_eq!(write(&read(bytes).unwrap_or_else(|error| panic!("{bytes}: {error}"))), expected, "{bytes}");
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_refused() {
+    fn rejects_malformed_input() {
         for bytes in
             ["", "c1", "01 01", "a2 61", "dd ffffffff", "81 cb4035800000000000 01", "82 01 01 01 02", "a1 ff", "cd 01"]
         {

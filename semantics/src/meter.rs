@@ -1,61 +1,63 @@
-//! Work is announced before it is done, so that whoever pays can refuse.
+//! Metering: work is charged before it is performed, so that the caller can abort it.
 use crate::{
     error::{Error, STEPS},
     limits::STEPS_MAX,
 };
 
-/// Asked before each piece of work. One unit of work is about what one unit of gas buys.
+/// A budget that pays for work. One work unit corresponds to about one unit of gas.
 pub trait Meter {
-    /// Announces work.
+    /// Charges `work` units before the work is performed.
     ///
     /// # Errors
-    /// [`Error::OutOfWork`] if it must not be done.
+    /// Returns [`Error::OutOfWork`] if the budget is insufficient.
     fn spend(&mut self, work: u64) -> Result<(), Error>;
 }
 
-/// A meter that counts and never refuses.
+/// A [`Meter`] that counts work and never runs out.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Counter {
-    /// Work so far.
+pub struct WorkCounter {
+    /// The total number of work units charged.
     pub work: u64,
 }
 
-impl Meter for Counter {
+impl Meter for WorkCounter {
     fn spend(&mut self, work: u64) -> Result<(), Error> {
         self.work = self.work.saturating_add(work);
         Ok(())
     }
 }
 
-/// Prices of pieces of work, chosen so that no input takes much longer a unit than another.
+/// The cost of each operation in work units. The values are calibrated so that a unit takes a similar time for any
+/// input.
 pub mod prices {
-    /// A byte of a payload or a document, read into a tree of values.
+    /// The cost of parsing one byte of a payload or document into a value tree.
     pub const PARSE_BYTE: u64 = 12;
-    /// A byte of CBOR, read into a tree of values: five of them may be a fraction of hundreds of digits.
+    /// The cost of parsing one byte of CBOR or a similarly dense format. Five bytes can encode a number with hundreds
+    /// of digits.
     pub const PARSE_CBOR_BYTE: u64 = 30;
-    /// A byte of a binary or ABI payload: nothing is built.
+    /// The cost of scanning one byte without building a tree, as for binary and ABI payloads.
     pub const SCAN_BYTE: u64 = 1;
-    /// A record, or a field of a schema, that a search passes.
+    /// The cost of visiting one record or schema field in a search.
     pub const SCAN_ENTRY: u64 = 4;
-    /// A message of Protocol Buffers: two bytes make an object.
+    /// The cost of one Protocol Buffers message. Two payload bytes can create an object.
     pub const MESSAGE: u64 = 300;
-    /// A step: a field, an expression's node, a condition, an element.
+    /// The cost of one step: a field, an expression node, a condition or an element.
     pub const STEP: u64 = 60;
-    /// A number of any size: arithmetic, conversion, rounding.
+    /// The base cost of an arithmetic operation, a conversion or a rounding.
     pub const NUMBER: u64 = 300;
-    /// The same, for each 64 bits of the operands multiplied with each other.
+    /// The additional cost of arithmetic, per squared 64-bit word of the operands.
     pub const NUMBER_WORDS: u64 = 4;
-    /// A logarithm, an exponential or a root.
+    /// The cost of a logarithm, exponential, root or trigonometric function.
     pub const CURVE: u64 = 9_000;
-    /// A unit that is read at run time, a byte.
+    /// The cost per byte of parsing a unit at run time.
     pub const UNIT_BYTE: u64 = 1_000;
-    /// A byte of a mapping document, read and compiled.
+    /// The cost per byte of parsing and compiling a mapping document.
     pub const COMPILE_BYTE: u64 = 60;
-    /// A byte written.
+    /// The cost per byte of encoding a payload.
     pub const WRITE_BYTE: u64 = 12;
 }
 
-/// Work of one run: announces it, and counts steps up to [`STEPS_MAX`].
+/// The accounting for one run. It charges a [`Meter`] and enforces [`STEPS_MAX`].
 pub(crate) struct Work<'a> {
     meter: &'a mut dyn Meter,
     steps: u64,
@@ -66,7 +68,7 @@ impl<'a> Work<'a> {
         Self { meter, steps: 0 }
     }
 
-    /// One step more.
+    /// Counts and charges one step.
     pub(crate) fn step(&mut self) -> Result<(), Error> {
         self.steps = self.steps.saturating_add(1);
         if self.steps > STEPS_MAX {
@@ -75,23 +77,23 @@ impl<'a> Work<'a> {
         self.meter.spend(prices::STEP)
     }
 
-    /// `count` units at `price`.
+    /// Charges for `count` operations at `price` each.
     pub(crate) fn spend(&mut self, price: u64, count: usize) -> Result<(), Error> {
         self.meter.spend(price.saturating_mul(u64::try_from(count).unwrap_or(u64::MAX)))
     }
 
-    /// Arithmetic on numbers of so many bits.
+    /// Charges for an arithmetic operation on numbers of `bits` bits.
     pub(crate) fn number(&mut self, bits: u64) -> Result<(), Error> {
         number(self.meter, bits)
     }
 
-    /// Whoever pays, for work that has no steps.
+    /// Returns the underlying meter, for work that is not counted in steps.
     pub(crate) fn meter(&mut self) -> &mut dyn Meter {
         self.meter
     }
 }
 
-/// Announces arithmetic on numbers of so many bits.
+/// Charges for an arithmetic operation on numbers of `bits` bits.
 pub(crate) fn number(meter: &mut dyn Meter, bits: u64) -> Result<(), Error> {
     let words = bits.div_ceil(64);
     let product = words.saturating_mul(words).saturating_mul(prices::NUMBER_WORDS);

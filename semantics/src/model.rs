@@ -1,4 +1,4 @@
-//! Models: which properties there are, in which unit, at which scale, in which range.
+//! Models, which define properties with their types, units, scales and ranges.
 use crate::{
     error::Error,
     json::{self, Value},
@@ -9,26 +9,26 @@ use crate::{
 use alloy_primitives::{B256, I256, keccak256};
 use num_bigint::{BigInt, Sign};
 
-/// What kind of value a property has.
+/// The type of a property's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
     /// A number at the property's scale.
     Number,
-    /// Text.
+    /// A UTF-8 string.
     Text,
-    /// Truth: 0 or 1.
+    /// A boolean, stored as 0 or 1.
     Bool,
-    /// Bytes.
+    /// A byte string.
     Bytes,
-    /// Latitude and longitude, WGS 84, in units of 1e-7 degree.
+    /// A WGS 84 latitude and longitude, in units of 1e-7 degree.
     Position,
 }
 
 impl ValueKind {
-    /// All kinds, by their numbers in the interface.
+    /// All types, in the order of the ABI enum.
     pub const ALL: [Self; 5] = [Self::Number, Self::Text, Self::Bool, Self::Bytes, Self::Position];
 
-    /// Its name in documents.
+    /// Returns the type's name in model documents.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Number => "Number",
@@ -40,26 +40,26 @@ impl ValueKind {
     }
 }
 
-/// One property of a model.
+/// A property of a model.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
-    /// Keccak-256 of the IRI.
+    /// The Keccak-256 hash of the IRI.
     pub id: B256,
-    /// A term of a public vocabulary.
+    /// The IRI, usually a term from a public vocabulary.
     pub iri: String,
-    /// What kind of value it has.
+    /// The type of the value.
     pub kind: ValueKind,
-    /// UCUM; empty for none.
+    /// The UCUM unit, or an empty string if the property has none.
     pub unit: String,
-    /// Canonical numbers are multiples of `10^exponent`.
+    /// The decimal exponent. Canonical numbers are multiples of `10^exponent`.
     pub exponent: i8,
-    /// Least canonical number.
+    /// The minimum canonical number.
     pub minimum: I256,
-    /// Largest canonical number.
+    /// The maximum canonical number.
     pub maximum: I256,
 }
 
-/// A vocabulary that devices' payloads are brought into.
+/// A list of properties that payloads are decoded into.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Model {
     iri: String,
@@ -67,15 +67,16 @@ pub struct Model {
 }
 
 impl Model {
-    /// A model with these properties.
+    /// Creates a model and validates its properties.
     ///
     /// # Errors
-    /// [`Error::InvalidModel`] for IRIs that are empty, too long or twice there, ids that are not their hashes, units that
-    /// UCUM does not know, units of what is no number, and empty ranges; [`Error::LimitExceeded`].
+    /// Returns [`Error::InvalidModel`] if there are no properties, an IRI is invalid or duplicated, an ID is not the
+    /// hash of its IRI, a unit is invalid or belongs to a non-numeric property, or a range is empty. Returns
+    /// [`Error::LimitExceeded`] if there are too many properties or an IRI is too long.
     pub fn new(iri: String, properties: Vec<Property>) -> Result<Self, Error> {
         check_iri(&iri, "iri")?;
         if properties.is_empty() {
-            return Err(invalid("properties", "a model has properties"));
+            return Err(invalid("properties", "must contain at least one property"));
         }
         if properties.len() > PROPERTIES_MAX {
             return Err(Error::limit("properties of a model", PROPERTIES_MAX));
@@ -87,37 +88,39 @@ impl Model {
                 return Err(invalid(format!("{at}/property"), "must be keccak256 of the IRI"));
             }
             if properties.iter().take(position).any(|known| known.id == property.id) {
-                return Err(invalid(format!("{at}/iri"), "stands twice in the model"));
+                return Err(invalid(format!("{at}/iri"), "duplicates another property of the model"));
             }
             Unit::parse(&property.unit).map_err(|error| invalid(format!("{at}/unit"), error.to_string()))?;
             let measured = matches!(property.kind, ValueKind::Number | ValueKind::Position);
             if !measured && !property.unit.is_empty() {
-                return Err(invalid(format!("{at}/unit"), "only numbers have units"));
+                return Err(invalid(format!("{at}/unit"), "is only allowed for numbers and positions"));
             }
             if property.minimum > property.maximum {
-                return Err(invalid(format!("{at}/minimum"), "is above the maximum"));
+                return Err(invalid(format!("{at}/minimum"), "is greater than the maximum"));
             }
         }
         Ok(Self { iri, properties })
     }
 
-    /// A model that [`Self::new`] has accepted before, from where it was kept.
-    pub fn checked_before(iri: String, properties: Vec<Property>) -> Self {
+    /// Creates a model without validation. The arguments must have been accepted by [`Self::new`] before, as when a
+    /// model is loaded from storage.
+    pub fn from_validated(iri: String, properties: Vec<Property>) -> Self {
         Self { iri, properties }
     }
 
-    /// Reads a model from a JSON document: `{"iri", "properties": [{"iri", "kind", "unit", "exponent", "minimum", "maximum"}]}`.
-    /// `minimum` and `maximum` are in the property's unit; without them, every number is in range.
+    /// Parses a model from a JSON document of the form `{"iri", "properties": [{"iri", "kind", "unit", "exponent",
+    /// "minimum", "maximum"}]}`. `minimum` and `maximum` are optional and are given in the property's unit.
     ///
     /// # Errors
-    /// As [`Self::new`], with the place in the document.
+    /// Returns an error with the location of the problem if the document is malformed or [`Self::new`] rejects the
+    /// model.
     pub fn parse(document: &[u8]) -> Result<Self, Error> {
         if document.len() > PROGRAM_BYTES_MAX {
             return Err(Error::limit("bytes of a model", PROGRAM_BYTES_MAX));
         }
         let document =
             json::parse(document, DOCUMENT_DEPTH_MAX).map_err(|error| invalid("document", error.to_string()))?;
-        known(&document, "document", &["iri", "description", "properties"])?;
+        check_members(&document, "document", &["iri", "description", "properties"])?;
         let list = document.get("properties").and_then(Value::as_array);
         let list = list.ok_or_else(|| invalid("properties", "must be an array"))?;
         let properties =
@@ -125,25 +128,25 @@ impl Model {
         Self::new(text(&document, "iri")?.to_owned(), properties.collect::<Result<_, _>>()?)
     }
 
-    /// Its IRI.
+    /// Returns the model's IRI.
     pub fn iri(&self) -> &str {
         &self.iri
     }
 
-    /// Its properties, in order.
+    /// Returns the properties, in order.
     pub fn properties(&self) -> &[Property] {
         &self.properties
     }
 
-    /// Position of a property by its IRI.
+    /// Returns the index of the property with the given IRI.
     pub(crate) fn position(&self, iri: &str) -> Option<usize> {
         self.properties.iter().position(|property| property.iri == iri)
     }
 }
 
 fn property(value: &Value, at: &str) -> Result<Property, Error> {
-    known(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum"])?;
-    let iri = text(value, "iri").map_err(|_| invalid(format!("{at}/iri"), "must be text"))?;
+    check_members(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum"])?;
+    let iri = text(value, "iri").map_err(|_| invalid(format!("{at}/iri"), "must be a string"))?;
     let kind = value.get("kind").and_then(Value::as_text).unwrap_or("Number");
     let kind = ValueKind::ALL.into_iter().find(|known| known.name() == kind);
     let kind = kind.ok_or_else(|| invalid(format!("{at}/kind"), "must be Number, Text, Bool, Bytes or Position"))?;
@@ -151,17 +154,19 @@ fn property(value: &Value, at: &str) -> Result<Property, Error> {
         None => Some(0),
         Some(value) => value.as_number().and_then(Decimal::to_integer).and_then(|number| i8::try_from(number).ok()),
     };
-    let exponent =
-        exponent.ok_or_else(|| invalid(format!("{at}/exponent"), "must be a whole number from -128 to 127"))?;
+    let exponent = exponent.ok_or_else(|| invalid(format!("{at}/exponent"), "must be an integer from -128 to 127"))?;
     let bound = |name: &str, default: I256| {
-        let wrong = || invalid(format!("{at}/{name}"), "must be a number with no more digits than the exponent allows");
+        let invalid_bound = || {
+            invalid(format!("{at}/{name}"), "must be a number that is exactly representable at the property's exponent")
+        };
         match value.get(name) {
             None => Ok(default),
             Some(value) => {
-                let number = value.as_number().ok_or_else(wrong)?.to_rational();
-                let scaled =
-                    number.to_scaled(i32::from(exponent), crate::number::Rounding::Exact).map_err(|_| wrong())?;
-                to_i256(&scaled).ok_or_else(wrong)
+                let number = value.as_number().ok_or_else(invalid_bound)?.to_rational();
+                let scaled = number
+                    .to_scaled(i32::from(exponent), crate::number::Rounding::Exact)
+                    .map_err(|_| invalid_bound())?;
+                to_i256(&scaled).ok_or_else(invalid_bound)
             }
         }
     };
@@ -177,14 +182,16 @@ fn property(value: &Value, at: &str) -> Result<Property, Error> {
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> Result<&'a str, Error> {
-    value.get(name).and_then(Value::as_text).ok_or_else(|| invalid(name, "must be text"))
+    value.get(name).and_then(Value::as_text).ok_or_else(|| invalid(name, "must be a string"))
 }
 
-fn known(value: &Value, at: &str, names: &[&str]) -> Result<(), Error> {
+fn check_members(value: &Value, at: &str, names: &[&str]) -> Result<(), Error> {
     let members = value.as_object().ok_or_else(|| invalid(at, "must be an object"))?;
     match members.keys().find(|name| !names.contains(&name.as_str())) {
         None => Ok(()),
-        Some(name) => Err(invalid(format!("{at}/{name}"), format!("unknown; known are {}", names.join(", ")))),
+        Some(name) => {
+            Err(invalid(format!("{at}/{name}"), format!("unknown member; expected one of {}", names.join(", "))))
+        }
     }
 }
 
@@ -205,7 +212,7 @@ fn invalid(at: impl Into<String>, reason: impl Into<String>) -> Error {
     Error::InvalidModel { at: at.into(), reason: reason.into() }
 }
 
-/// An integer as the EVM has it, if it fits.
+/// Converts an integer to an `int256`, or returns `None` if it does not fit.
 pub fn to_i256(number: &BigInt) -> Option<I256> {
     let bytes = number.to_signed_bytes_be();
     let fill = if number.sign() == Sign::Minus { 0xff } else { 0 };
@@ -214,7 +221,7 @@ pub fn to_i256(number: &BigInt) -> Option<I256> {
     Some(I256::from_be_bytes(word))
 }
 
-/// An integer of the EVM.
+/// Converts an `int256` to an arbitrary-precision integer.
 pub fn from_i256(number: I256) -> BigInt {
     BigInt::from_signed_bytes_be(&number.to_be_bytes::<32>())
 }
@@ -224,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_model_is_read_with_bounds_at_its_scale() {
+    fn scales_bounds_to_the_exponent() {
         let text = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2,"minimum":-40,"maximum":85.5}]}"#;
         let model = Model::parse(text).unwrap();
         let property = &model.properties()[0];
@@ -235,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_models_are_pointed_at() {
+    fn errors_include_location() {
         for (property, at) in [
             (r#"{"iri":"t"}"#, "properties/0/iri"),
             (r#"{"iri":"urn:t","unit":"Celsius"}"#, "properties/0/unit"),
@@ -249,14 +256,14 @@ mod tests {
         ] {
             let text = format!(r#"{{"iri":"urn:m","properties":[{property}]}}"#);
             match Model::parse(text.as_bytes()) {
-                Err(Error::InvalidModel { at: place, .. }) => assert_eq!(place, at, "{property}"),
+                Err(Error::InvalidModel { at: location, .. }) => assert_eq!(location, at, "{property}"),
                 other => panic!("{property}: {other:?}"),
             }
         }
     }
 
     #[test]
-    fn properties_are_bounded_at_their_limit() {
+    fn enforces_property_limit() {
         let model = |count: usize| {
             let list: Vec<_> = (0..count).map(|position| format!(r#"{{"iri":"urn:{position}"}}"#)).collect();
             Model::parse(format!(r#"{{"iri":"urn:m","properties":[{}]}}"#, list.join(",")).as_bytes())

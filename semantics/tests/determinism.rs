@@ -1,12 +1,12 @@
-//! Random mappings over random payloads give the same in every process.
+//! Checks that random mappings and payloads produce identical results in separate processes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, Keccak256, U256, keccak256};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use pervade_semantics::{Counter, Format, Mapping, Model, cbor, json};
+use pervade_semantics::{Format, Mapping, Model, WorkCounter, cbor, json};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, env, process::Command};
 
-/// xorshift64*
+/// An xorshift64* generator.
 struct Random(u64);
 
 impl Random {
@@ -75,7 +75,7 @@ impl Random {
         (0..1 + self.next(3)).map(|_| line(self)).collect()
     }
 
-    /// Records of a meter, some of which break off.
+    /// Generates M-Bus records, occasionally truncated.
     fn telegram(&mut self) -> Vec<u8> {
         let record = |random: &mut Self| {
             let kind = [0x0c, 0x04, 0x44, 0x05, 0x84][random.next(5)];
@@ -96,7 +96,7 @@ impl Random {
         format!("[{},{}]", record(self), record(self))
     }
 
-    /// A record with name, unit, and a float.
+    /// Generates a SenML CBOR record with a name, a unit and a float.
     fn senml_cbor(&mut self) -> Vec<u8> {
         [b"\xa3\x00\x61", self.pick(&["a", "b"]).as_bytes(), b"\x01\x61K\x02\xf9", &self.bytes(2)].concat()
     }
@@ -108,13 +108,13 @@ impl Random {
             "epcList": [format!("{item}{}", self.next(999))], "sensorElementList": [{"sensorReport": [report]}]})
     }
 
-    /// A message of [`SCHEMA`].
+    /// Generates a message of [`SCHEMA`].
     fn protobuf(&mut self, depth: usize) -> Vec<u8> {
         let inner = if depth < self.next(4) { self.protobuf(depth + 1) } else { Vec::new() };
         [vec![0x08, self.next(128) as u8, 0x15], self.bytes(4), vec![0x1a, inner.len() as u8], inner].concat()
     }
 
-    /// A metric of Sparkplug: an integer of some type, or a float.
+    /// Generates a Sparkplug metric that holds an integer of a random type or a float.
     fn metric(&mut self) -> Vec<u8> {
         let value = match self.next(2) {
             0 => vec![1 + self.next(7) as u8, 0x50, 0x80 | self.next(128) as u8, self.next(128) as u8],
@@ -139,7 +139,7 @@ impl Random {
         }
     }
 
-    /// An item of a layout that reads the field `a`.
+    /// Generates a layout item that reads the field `a`.
     fn item(&mut self, depth: usize) -> Value {
         match self.next(if depth > 2 { 1 } else { 7 }) {
             1 => {
@@ -170,7 +170,7 @@ impl Random {
         document
     }
 
-    /// Puts a mapping and its payload into a server's message.
+    /// Wraps a mapping and its payload in a network server envelope.
     fn envelope(&mut self, mapping: &Value, payload: &[u8]) -> (Value, Vec<u8>) {
         let (encoding, data) = match self.next(3) {
             0 => ("hex", json!(hex::encode(payload))),
@@ -286,7 +286,8 @@ fn model() -> Model {
     Model::parse(format!(r#"{{"iri":"urn:m","properties":{properties}}}"#).as_bytes()).unwrap()
 }
 
-/// Results, errors and work of so many cases, hashed; and how many said something, by what they have.
+/// Returns a hash of the results, errors and work of `cases` random cases, and the number of cases per category that
+/// produced observations.
 fn digest(seed: u64, cases: usize) -> (B256, BTreeMap<&'static str, usize>) {
     let model = model();
     let mut random = Random(seed);
@@ -298,8 +299,8 @@ fn digest(seed: u64, cases: usize) -> (B256, BTreeMap<&'static str, usize>) {
         let mut kinds = vec!["any", format.name()];
         kinds.extend(document.get("time").map(|_| "time"));
         if random.next(8) == 0 && !payload.is_empty() {
-            let place = random.next(payload.len());
-            payload[place] ^= 1 << random.next(8);
+            let index = random.next(payload.len());
+            payload[index] ^= 1 << random.next(8);
         }
         for kind in ["envelope", "nested envelope"].into_iter().take(random.next(8).saturating_sub(5)) {
             (document, payload) = random.envelope(&document, &payload);
@@ -313,7 +314,7 @@ fn digest(seed: u64, cases: usize) -> (B256, BTreeMap<&'static str, usize>) {
                 continue;
             }
         };
-        let mut counter = Counter::default();
+        let mut counter = WorkCounter::default();
         let result = mapping.normalize(B256::ZERO, &payload, 1_700_000_000_000, &mut counter);
         for kind in kinds {
             *read.entry(kind).or_default() += usize::from(result.as_ref().is_ok_and(|found| !found.is_empty()));
@@ -337,9 +338,12 @@ fn digest_of_a_seed() {
 fn two_processes(seed: u64, cases: usize) {
     println!("seed {seed}");
     let (ours, read) = digest(seed, cases);
-    assert!(read["any"] * 20 > cases, "too few of {cases} payloads say something: {read:?}");
+    assert!(read["any"] * 20 > cases, "too few of {cases} payloads produced observations: {read:?}");
     for kind in Format::ALL.iter().map(|format| format.name()).chain(["time", "envelope", "nested envelope"]) {
-        assert!(read.get(kind).is_some_and(|read| read * 500 > cases), "{kind} says too little: {read:?}");
+        assert!(
+            read.get(kind).is_some_and(|read| read * 500 > cases),
+            "too few {kind} cases produced observations: {read:?}"
+        );
     }
     let other = Command::new(env::current_exe().unwrap())
         .args(["--exact", "digest_of_a_seed", "--nocapture"])

@@ -1,10 +1,10 @@
-//! The ready envelopes open what servers send.
+//! Checks the bundled envelopes against messages from each network server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use pervade_semantics::{Counter, Format, Mapping, Model, subject};
+use pervade_semantics::{Format, Mapping, Model, WorkCounter, subject};
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
-/// What each server makes of the bytes `017564 0367 1001 0468 60` of a device, by its own manual.
+/// Returns the message in which each server delivers the payload `017564 0367 1001 0468 60`, according to its manual.
 fn messages() -> [(&'static str, Value); 8] {
     let eui = "0018B20000000B20";
     [
@@ -48,7 +48,7 @@ fn messages() -> [(&'static str, Value); 8] {
 }
 
 #[test]
-fn one_device_says_the_same_through_every_server() {
+fn all_envelopes_yield_same_observations() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts");
     let read = |path: &str| fs::read(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"));
     let model = Model::parse(&read("models/climate/model.json")).unwrap();
@@ -63,13 +63,13 @@ fn one_device_says_the_same_through_every_server() {
         let mapping = Mapping::compile(&model, Format::Json, document.to_string().as_bytes())
             .unwrap_or_else(|error| panic!("{name}: {error}"));
         let given = subject("thing");
-        let said = mapping.read(given, message.to_string().as_bytes(), 0, &mut Counter::default()).unwrap();
-        assert_eq!(said.left_out, [], "{name}");
+        let decoded = mapping.read(given, message.to_string().as_bytes(), 0, &mut WorkCounter::default()).unwrap();
+        assert_eq!(decoded.rejected, [], "{name}");
         let device = if name == "onem2m" { given } else { subject("urn:dev:mac:0018b20000000b20") };
-        for seen in &said.observations {
-            assert_eq!((seen.subject, seen.time_ms / 1_000), (device, 1_538_573_926), "{name}");
+        for observation in &decoded.observations {
+            assert_eq!((observation.subject, observation.time_ms / 1_000), (device, 1_538_573_926), "{name}");
         }
-        assert_eq!(said.observations[0].number.as_i64(), 2_720, "{name}");
-        assert_eq!(said.observations.len(), if name == "onem2m" { 1 } else { 2 }, "{name}");
+        assert_eq!(decoded.observations[0].number.as_i64(), 2_720, "{name}");
+        assert_eq!(decoded.observations.len(), if name == "onem2m" { 1 } else { 2 }, "{name}");
     }
 }

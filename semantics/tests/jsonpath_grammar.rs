@@ -1,4 +1,4 @@
-//! Which queries are valid, which are singular, and where invalid ones leave the grammar.
+//! Tests for JSONPath validation, singular queries and error offsets.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use pervade_semantics::{
     Error,
@@ -26,7 +26,7 @@ fn singular_queries_find_at_most_one_value() {
 }
 
 #[test]
-fn queries_of_more_values_are_valid_but_not_singular() {
+fn multi_value_queries_are_valid_but_not_singular() {
     for query in [
         "$.*",
         "$..a",
@@ -51,7 +51,7 @@ fn queries_of_more_values_are_valid_but_not_singular() {
 }
 
 #[test]
-fn invalid_queries_are_refused_where_they_go_wrong() {
+fn errors_include_byte_offset() {
     for (query, at) in [
         ("", 0),
         ("a", 0),

@@ -1,4 +1,4 @@
-//! The JSON schema of mapping documents, for editors and other tools, agrees with what is compiled.
+//! Checks that the JSON Schema for mapping documents agrees with the mapping compiler.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use pervade_semantics::{Format, Mapping, Model};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ fn read(path: &Path) -> Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// JSON Schema 2020-12, as much of it as the schema uses.
+/// A validator for the subset of JSON Schema 2020-12 that the schema uses.
 struct Schema(Value);
 
 impl Schema {
@@ -20,29 +20,29 @@ impl Schema {
         Self(read(&models().join("mapping.schema.json")))
     }
 
-    /// Where the document breaks the schema, as a JSON pointer.
+    /// Validates a document. The error is the JSON pointer of the first violation.
     fn check(&self, document: &Value) -> Result<(), String> {
-        self.fits(&self.0, document, "")
+        self.validate(&self.0, document, "")
     }
 
-    fn fits(&self, schema: &Value, value: &Value, at: &str) -> Result<(), String> {
+    fn validate(&self, schema: &Value, value: &Value, at: &str) -> Result<(), String> {
         for (keyword, rule) in schema.as_object().unwrap() {
             let holds = match keyword.as_str() {
                 "$schema" | "$id" | "$defs" | "title" | "description" => true,
                 "$ref" => {
                     let name = rule.as_str().unwrap().strip_prefix("#").unwrap();
-                    self.fits(self.0.pointer(name).unwrap(), value, at)?;
+                    self.validate(self.0.pointer(name).unwrap(), value, at)?;
                     true
                 }
                 "type" => match rule {
-                    Value::Array(types) => types.iter().any(|name| is(name, value)),
-                    name => is(name, value),
+                    Value::Array(types) => types.iter().any(|name| has_type(name, value)),
+                    name => has_type(name, value),
                 },
                 "enum" => rule.as_array().unwrap().contains(value),
                 "properties" => {
                     for (name, inner) in rule.as_object().unwrap() {
                         if let Some(member) = value.get(name) {
-                            self.fits(inner, member, &format!("{at}/{name}"))?;
+                            self.validate(inner, member, &format!("{at}/{name}"))?;
                         }
                     }
                     true
@@ -55,7 +55,7 @@ impl Schema {
                             _ if known.is_some_and(|known| known.contains_key(name)) => {}
                             Value::Bool(allowed) if !allowed => return Err(at),
                             Value::Bool(_) => {}
-                            inner => self.fits(inner, member, &at)?,
+                            inner => self.validate(inner, member, &at)?,
                         }
                     }
                     true
@@ -66,22 +66,22 @@ impl Schema {
                 }
                 "items" => {
                     for (index, member) in value.as_array().into_iter().flatten().enumerate() {
-                        self.fits(rule, member, &format!("{at}/{index}"))?;
+                        self.validate(rule, member, &format!("{at}/{index}"))?;
                     }
                     true
                 }
-                "oneOf" => self.fitting(rule, value, at) == 1,
-                "anyOf" => self.fitting(rule, value, at) > 0,
-                "not" => self.fits(rule, value, at).is_err(),
+                "oneOf" => self.count_matches(rule, value, at) == 1,
+                "anyOf" => self.count_matches(rule, value, at) > 0,
+                "not" => self.validate(rule, value, at).is_err(),
                 "minItems" => value.as_array().is_none_or(|list| list.len() as u64 >= rule.as_u64().unwrap()),
                 "maxItems" => value.as_array().is_none_or(|list| list.len() as u64 <= rule.as_u64().unwrap()),
                 "minLength" => value.as_str().is_none_or(|text| text.chars().count() as u64 >= rule.as_u64().unwrap()),
                 "maxLength" => value.as_str().is_none_or(|text| text.chars().count() as u64 <= rule.as_u64().unwrap()),
                 "minimum" => value.as_f64().is_none_or(|number| number >= rule.as_f64().unwrap()),
                 "maximum" => value.as_f64().is_none_or(|number| number <= rule.as_f64().unwrap()),
-                // A regular expression without signs is a text that must be there.
+                // The schema's patterns contain no metacharacters, so a substring search is enough.
                 "pattern" => value.as_str().is_none_or(|text| text.contains(rule.as_str().unwrap())),
-                other => panic!("the test does not know the keyword {other}"),
+                other => panic!("unsupported schema keyword {other}"),
             };
             if !holds {
                 return Err(if at.is_empty() { format!("/ ({keyword})") } else { format!("{at} ({keyword})") });
@@ -90,12 +90,12 @@ impl Schema {
         Ok(())
     }
 
-    fn fitting(&self, list: &Value, value: &Value, at: &str) -> usize {
-        list.as_array().unwrap().iter().filter(|schema| self.fits(schema, value, at).is_ok()).count()
+    fn count_matches(&self, list: &Value, value: &Value, at: &str) -> usize {
+        list.as_array().unwrap().iter().filter(|schema| self.validate(schema, value, at).is_ok()).count()
     }
 }
 
-fn is(name: &Value, value: &Value) -> bool {
+fn has_type(name: &Value, value: &Value) -> bool {
     match name.as_str().unwrap() {
         "object" => value.is_object(),
         "array" => value.is_array(),
@@ -109,11 +109,11 @@ fn is(name: &Value, value: &Value) -> bool {
 }
 
 #[test]
-fn every_ready_made_mapping_satisfies_the_schema() {
+fn bundled_mappings_satisfy_the_schema() {
     let schema = Schema::load();
     let mut count = 0;
-    for folder in fs::read_dir(models()).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()) {
-        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+    for dir in fs::read_dir(models()).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()) {
+        for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
             if path.to_str().unwrap().ends_with(".mapping.json") {
                 assert_eq!(schema.check(&read(&path)), Ok(()), "{}", path.display());
                 count += 1;
@@ -124,9 +124,10 @@ fn every_ready_made_mapping_satisfies_the_schema() {
 }
 
 #[test]
-fn every_example_of_the_manual_satisfies_the_schema() {
+fn documentation_examples_satisfy_the_schema() {
     let schema = Schema::load();
-    let manual = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/mappings.md")).unwrap();
+    let manual =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/mappings.md")).unwrap();
     let examples = manual.split("```json\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let examples: Vec<Value> = examples.map(|text| serde_json::from_str(text).unwrap()).collect();
     let mappings: Vec<_> = examples.iter().filter(|example| example.get("observations").is_some()).collect();
@@ -137,13 +138,13 @@ fn every_example_of_the_manual_satisfies_the_schema() {
 }
 
 #[test]
-fn what_the_schema_refuses_is_refused_when_it_is_defined() {
+fn compiler_rejects_documents_that_the_schema_rejects() {
     let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:t"}]}"#;
     let model = Model::parse(model).unwrap();
     let schema = Schema::load();
     let rule = |rule: Value| json!({"observations": [rule]});
     let plain = json!({"property": "urn:t", "value": "$.t"});
-    for (format, wrong) in [
+    for (format, invalid) in [
         (Format::Json, json!({})),
         (Format::Json, json!({"observations": []})),
         (Format::Json, json!({"observations": vec![plain.clone(); 129]})),
@@ -166,7 +167,7 @@ fn what_the_schema_refuses_is_refused_when_it_is_defined() {
             json!({"observations": [{"property": "urn:t", "value": "t"}], "layout": [{"repeat": 2, "items": []}]}),
         ),
     ] {
-        assert!(schema.check(&wrong).is_err(), "{wrong}");
-        assert!(Mapping::compile(&model, format, wrong.to_string().as_bytes()).is_err(), "{wrong}");
+        assert!(schema.check(&invalid).is_err(), "{invalid}");
+        assert!(Mapping::compile(&model, format, invalid.to_string().as_bytes()).is_err(), "{invalid}");
     }
 }

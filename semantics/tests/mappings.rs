@@ -1,7 +1,7 @@
-//! Mappings of every format, as their authors write them.
+//! End-to-end tests for mappings in each format.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, keccak256};
-use pervade_semantics::{Counter, Error, Format, Mapping, Model, abi, json};
+use pervade_semantics::{Error, Format, Mapping, Model, WorkCounter, abi, json};
 
 const NOW: u64 = 1_700_000_000_000;
 
@@ -22,9 +22,9 @@ fn compile(format: Format, program: &str) -> Mapping {
     Mapping::compile(&model(), format, program.as_bytes()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Observations as `property=value unit`.
-fn shown(mapping: &Mapping, payload: &[u8]) -> Result<Vec<String>, Error> {
-    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut Counter::default())?;
+/// Decodes a payload and formats each observation as `property=value unit`.
+fn summarize(mapping: &Mapping, payload: &[u8]) -> Result<Vec<String>, Error> {
+    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default())?;
     let each = observations.iter().map(|observation| {
         let property =
             mapping.model().properties().iter().find(|property| property.id == observation.property).unwrap();
@@ -36,11 +36,11 @@ fn shown(mapping: &Mapping, payload: &[u8]) -> Result<Vec<String>, Error> {
 
 fn binary(program: &str, payload: &str) -> Vec<String> {
     let payload = hex::decode(payload.replace(' ', "")).unwrap();
-    shown(&compile(Format::Binary, program), &payload).unwrap_or_else(|error| vec![error.to_string()])
+    summarize(&compile(Format::Binary, program), &payload).unwrap_or_else(|error| vec![error.to_string()])
 }
 
 #[test]
-fn json_in_fahrenheit_is_celsius() {
+fn converts_fahrenheit_to_celsius() {
     let mapping = compile(
         Format::Json,
         r#"{"observations":[
@@ -48,12 +48,12 @@ fn json_in_fahrenheit_is_celsius() {
         {"property":"urn:s","value":"$.door","enum":{"0":"closed","1":"open"}}]}"#,
     );
     let payload = br#"{"data":{"temp":72.5},"ts":1600000000000,"ok":true,"door":1}"#;
-    assert_eq!(shown(&mapping, payload).unwrap(), ["t=22.5 Cel", "s=\"open\""]);
-    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut Counter::default()).unwrap();
+    assert_eq!(summarize(&mapping, payload).unwrap(), ["t=22.5 Cel", "s=\"open\""]);
+    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default()).unwrap();
     assert_eq!((observations[0].time_ms, observations[1].time_ms), (1_600_000_000_000, NOW));
-    assert_eq!(shown(&mapping, br#"{"data":{"temp":72.5},"ok":false}"#).unwrap(), Vec::<String>::new());
-    assert!(matches!(shown(&mapping, br#"{"ok":true,"data":{"temp":9999}}"#), Err(Error::OutOfRange { .. })));
-    assert!(matches!(shown(&mapping, br#"{"door":7}"#), Err(Error::InvalidValue { .. })));
+    assert_eq!(summarize(&mapping, br#"{"data":{"temp":72.5},"ok":false}"#).unwrap(), Vec::<String>::new());
+    assert!(matches!(summarize(&mapping, br#"{"ok":true,"data":{"temp":9999}}"#), Err(Error::OutOfRange { .. })));
+    assert!(matches!(summarize(&mapping, br#"{"door":7}"#), Err(Error::InvalidValue { .. })));
 }
 
 #[test]
@@ -63,14 +63,14 @@ fn each_element_of_an_array_is_observed() {
         r#"{"observations":[{"property":"urn:t","each":"$.list","value":"@.v","absent":[-999,"n/a"],"subject":"@.id","unit":"K"}]}"#,
     );
     let payload = br#"{"list":[{"id":"a","v":273.15},{"id":"b","v":-999},{"id":"c","v":"300"},{"id":"d","v":"n/a"}]}"#;
-    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut Counter::default()).unwrap();
+    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default()).unwrap();
     let subjects: Vec<_> = observations.iter().map(|observation| observation.subject).collect();
     assert_eq!(subjects, [keccak256("a"), keccak256("c")]);
-    assert_eq!(shown(&mapping, payload).unwrap(), ["t=0 Cel", "t=26.85 Cel"]);
+    assert_eq!(summarize(&mapping, payload).unwrap(), ["t=0 Cel", "t=26.85 Cel"]);
 }
 
 #[test]
-fn three_machines_say_the_same() {
+fn different_formats_decode_to_same_property() {
     let json = compile(Format::Json, r#"{"observations":[{"property":"urn:t","value":"$.tempF","unit":"[degF]"}]}"#);
     let senml = compile(Format::SenmlCbor, r#"{"observations":[{"property":"urn:t","value":"*spindle"}]}"#);
     let plc = compile(
@@ -78,9 +78,9 @@ fn three_machines_say_the_same() {
         r#"{"observations":[{"property":"urn:t","value":{"offset":4,"bits":16,"signed":true,"endian":"little","scale":0.1}}]}"#,
     );
     let pack = hex::decode("81a3006a6d313a7370696e646c6501614b02c48221198cbe").unwrap();
-    assert_eq!(shown(&json, br#"{"tempF":188.06}"#).unwrap(), ["t=86.7 Cel"]);
-    assert_eq!(shown(&senml, &pack).unwrap(), ["t=87.15 Cel"]);
-    assert_eq!(shown(&plc, &hex::decode("00000000630300").unwrap()).unwrap(), ["t=86.7 Cel"]);
+    assert_eq!(summarize(&json, br#"{"tempF":188.06}"#).unwrap(), ["t=86.7 Cel"]);
+    assert_eq!(summarize(&senml, &pack).unwrap(), ["t=87.15 Cel"]);
+    assert_eq!(summarize(&plc, &hex::decode("00000000630300").unwrap()).unwrap(), ["t=86.7 Cel"]);
 }
 
 #[test]
@@ -90,15 +90,15 @@ fn positions_are_packed() {
         r#"{"observations":[{"property":"urn:p","position":{"latitude":"$.lat","longitude":{"value":"$.lon","scale":-1}}}]}"#,
     );
     assert_eq!(
-        shown(&mapping, br#"{"lat":-33.8688,"lon":-151.2093}"#).unwrap(),
+        summarize(&mapping, br#"{"lat":-33.8688,"lon":-151.2093}"#).unwrap(),
         [r#"p={"latitude":-33.8688,"longitude":151.2093} deg"#]
     );
-    assert!(matches!(shown(&mapping, br#"{"lat":90.0000001,"lon":0}"#), Err(Error::OutOfRange { .. })));
-    assert_eq!(shown(&mapping, br#"{"lat":1}"#).unwrap(), Vec::<String>::new());
+    assert!(matches!(summarize(&mapping, br#"{"lat":90.0000001,"lon":0}"#), Err(Error::OutOfRange { .. })));
+    assert_eq!(summarize(&mapping, br#"{"lat":1}"#).unwrap(), Vec::<String>::new());
 }
 
 #[test]
-fn tag_length_value_is_a_repetition_with_a_switch() {
+fn decodes_tag_length_value_with_repeat_and_switch() {
     let cayenne = r#"{"layout":[{"repeat":"rest","layout":[
         {"name":"channel","bits":8},{"name":"type","bits":8},
         {"switch":"type","cases":{
@@ -127,11 +127,14 @@ fn flags_lengths_windows_and_sentinels_are_read() {
         {"property":"urn:b","value":{"offset":0,"bits":8,"shift":2,"mask":1}}]}"#;
     assert_eq!(binary(program, "05 c409"), ["t=25 Cel", "b=true"]);
     assert_eq!(binary(program, "03 ff7f 03 616263 ffff"), ["s=\"abc\"", "b=false"]);
-    assert_eq!(binary(program, "02 05 6162"), ["malformed payload at byte 2: a window is longer than the payload"]);
+    assert_eq!(
+        binary(program, "02 05 6162"),
+        ["malformed payload at byte 2: window extends past the end of the payload"]
+    );
 }
 
 #[test]
-fn kinds_of_numbers_are_read() {
+fn decodes_all_numeric_field_types() {
     let field = |field: &str, payload: &str| {
         binary(&format!(r#"{{"observations":[{{"property":"urn:t","value":{field},"unit":"Cel"}}]}}"#), payload)
     };
@@ -149,7 +152,7 @@ fn kinds_of_numbers_are_read() {
 }
 
 #[test]
-fn formulas_of_sensor_words_are_exact() {
+fn sensor_formulas_are_exact() {
     let program = r#"{"layout":[{"bits":8},{"name":"device","bits":16},{"name":"flags","bits":16},
         {"when":"bit(flags,0)","then":[{"name":"x0","bits":16},{"name":"x1","bits":16},
             {"name":"temperature","compute":"175.72 * x0 / 65536 - 46.85"},{"name":"humidity","compute":"125 * x1 / 65536 - 6"}]}],
@@ -158,30 +161,32 @@ fn formulas_of_sensor_words_are_exact() {
 }
 
 #[test]
-fn history_is_a_scope_for_each_entry() {
+fn each_history_entry_has_its_own_scope() {
     let program = r#"{"port":true,"layout":[{"when":"port == 3","then":[{"repeat":"rest","layout":[
         {"name":"at","bits":32},{"name":"t","bits":16,"signed":true,"scale":0.1}]}]}],
         "observations":[{"property":"urn:t","value":"t","time":{"path":"at","format":"unix-s"}}]}"#;
     let mapping = compile(Format::Binary, program);
     let payload = hex::decode("03 5f5e1000 00eb 5f5e1e10 ffff".replace(' ', "")).unwrap();
-    let observations = mapping.normalize(B256::ZERO, &payload, NOW, &mut Counter::default()).unwrap();
+    let observations = mapping.normalize(B256::ZERO, &payload, NOW, &mut WorkCounter::default()).unwrap();
     let times: Vec<_> = observations.iter().map(|observation| observation.time_ms).collect();
     assert_eq!(times, [1_600_000_000_000, 1_600_003_600_000]);
-    assert_eq!(shown(&mapping, &hex::decode("02ffff").unwrap()).unwrap(), Vec::<String>::new());
+    assert_eq!(summarize(&mapping, &hex::decode("02ffff").unwrap()).unwrap(), Vec::<String>::new());
 }
 
 #[test]
-fn a_repetition_counts_its_passes() {
-    // Values that are so many minutes apart, the newest first.
+fn repeat_index_counts_iterations() {
+    // The values are a fixed number of minutes apart, newest first.
     let program = r#"{"layout":[{"name":"minutes","bits":8},{"repeat":"rest","layout":[{"name":"t","bits":16,"signed":true},
         {"name":"ago","compute":"60 * minutes * repeat.index"}]}],
         "observations":[{"property":"urn:t","value":"t","time":{"path":"ago","format":"s-ago"}}]}"#;
     let payload = hex::decode("0a 0015 0014 fff0".replace(' ', "")).unwrap();
-    let found = compile(Format::Binary, program).normalize(B256::ZERO, &payload, NOW, &mut Counter::default()).unwrap();
+    let found =
+        compile(Format::Binary, program).normalize(B256::ZERO, &payload, NOW, &mut WorkCounter::default()).unwrap();
     let times: Vec<_> = found.iter().map(|observation| (NOW - observation.time_ms) / 60_000).collect();
     assert_eq!(times, [0, 10, 20]);
 
-    // A bit says which of the values that follow count. An inner repetition counts for itself, and outside there is nothing to count.
+    // A bit mask marks the valid values. The inner repetition has its own index, and the index is undefined outside a
+    // repetition.
     let program = r#"{"layout":[{"name":"outside","compute":"default(repeat.index, 7)"},{"name":"valid","bits":8},{"repeat":"4","layout":[
         {"repeat":"2","layout":[{"bits":4,"name":"n"},{"name":"twice","compute":"repeat.index"}]},
         {"name":"v","compute":"10 * outside + repeat.index"},{"name":"ok","compute":"bit(valid, repeat.index)"}]}],
@@ -199,9 +204,9 @@ fn senml_units_come_from_records() {
     let pack = br#"[{"bn":"dev:","bt":1600000000,"n":"temp","u":"K","v":300.15},{"n":"hum","u":"%RH","v":40},{"n":"temp","v":1,"u":"Cel","t":60},
         {"n":"x","u":"lat","v":60.1},{"n":"x","u":"lon","v":24.3}]"#;
     let expected = ["t=27 Cel", "t=1 Cel", "h=40 %", r#"p={"latitude":60.1,"longitude":24.3} deg"#];
-    assert_eq!(shown(&mapping, pack).unwrap(), expected);
-    assert_eq!(shown(&mapping, br#"[{"n":"dev:temp","v":1}]"#), Err(Error::NoValue));
-    assert!(matches!(shown(&mapping, br#"[{"n":"dev:hum","v":1,"u":"Cel"}]"#), Err(Error::Incommensurable { .. })));
+    assert_eq!(summarize(&mapping, pack).unwrap(), expected);
+    assert_eq!(summarize(&mapping, br#"[{"n":"dev:temp","v":1}]"#), Err(Error::NoValue));
+    assert!(matches!(summarize(&mapping, br#"[{"n":"dev:hum","v":1,"u":"Cel"}]"#), Err(Error::Incommensurable { .. })));
 }
 
 #[test]
@@ -220,10 +225,10 @@ fn events_and_calls_of_contracts_are_read() {
     .unwrap();
     let payload = abi::event_payload(&[event.signature().unwrap().hash(), container], &data);
     assert_eq!(
-        shown(&event, &payload).unwrap(),
+        summarize(&event, &payload).unwrap(),
         ["t=38.4 Cel", "s=\"a-1\"", r#"d="0xabababababababababababababababababababab""#]
     );
-    let observations = event.normalize(B256::ZERO, &payload, NOW, &mut Counter::default()).unwrap();
+    let observations = event.normalize(B256::ZERO, &payload, NOW, &mut WorkCounter::default()).unwrap();
     assert!(observations.iter().all(|observation| observation.subject == container));
     let call = compile(
         Format::AbiCall,
@@ -231,11 +236,11 @@ fn events_and_calls_of_contracts_are_read() {
     );
     let hash = call.signature().unwrap().hash();
     let payload = [&hash[..4], &hex::decode([word("7"), word("19"), word("1")].concat()).unwrap()].concat();
-    assert_eq!(shown(&call, &payload).unwrap(), ["t=25 Cel"]);
+    assert_eq!(summarize(&call, &payload).unwrap(), ["t=25 Cel"]);
 }
 
 #[test]
-fn epcis_events_are_about_each_of_their_identifiers() {
+fn epcis_events_yield_one_observation_per_identifier() {
     let mapping = compile(
         Format::Epcis,
         r#"{"observations":[{"property":"urn:s","value":"$.why.bizStep"},
@@ -244,14 +249,14 @@ fn epcis_events_are_about_each_of_their_identifiers() {
     );
     let payload = br#"{"type":"ObjectEvent","action":"OBSERVE","eventTime":"2020-05-08T15:00:00Z","eventTimeZoneOffset":"+01:00","bizStep":"shipping",
         "epcList":["urn:a:1","urn:a:2"],"sensorElementList":[{"sensorReport":[{"type":"Temperature","value":50,"uom":"FAH"},{"type":"Speed","value":1,"uom":"MTS"}]}]}"#;
-    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut Counter::default()).unwrap();
+    let observations = mapping.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default()).unwrap();
     let subjects: Vec<_> = observations.iter().map(|observation| observation.subject).collect();
     assert_eq!(subjects, [keccak256("urn:a:1"), keccak256("urn:a:2"), B256::ZERO]);
-    assert_eq!(shown(&mapping, payload).unwrap().last().unwrap(), "t=10 Cel");
+    assert_eq!(summarize(&mapping, payload).unwrap().last().unwrap(), "t=10 Cel");
 }
 
 #[test]
-fn a_payload_is_written_in_another_vocabulary() {
+fn translates_payloads_between_mappings() {
     let from = compile(
         Format::Json,
         r#"{"observations":[{"property":"urn:t","value":"$.t","time":{"path":"$.ts","format":"unix-ms"}},{"property":"urn:b","value":"$.b"},{"property":"urn:s","value":"$.s"}]}"#,
@@ -259,10 +264,10 @@ fn a_payload_is_written_in_another_vocabulary() {
     let payload = br#"{"t":21.5,"b":true,"s":"open","ts":1600000000500}"#;
     let written = |format: Format, program: &str| {
         let to = compile(format, program);
-        let observations = from.normalize(B256::ZERO, payload, NOW, &mut Counter::default()).unwrap();
-        let written = to.write(&observations, &mut Counter::default());
+        let observations = from.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default()).unwrap();
+        let written = to.write(&observations, &mut WorkCounter::default());
         if let Ok(bytes) = &written {
-            let again = to.normalize(B256::ZERO, bytes, NOW, &mut Counter::default()).unwrap();
+            let again = to.normalize(B256::ZERO, bytes, NOW, &mut WorkCounter::default()).unwrap();
             assert!(
                 !again.is_empty()
                     && again.iter().all(|observation| observations.contains(observation) || observation.time_ms == NOW)
@@ -290,19 +295,21 @@ fn a_payload_is_written_in_another_vocabulary() {
     let thirds = r#"{"observations":[{"property":"urn:t","value":"$.t","scale":3}]}"#;
     assert_eq!(written(Format::Json, thirds), Err(Error::Inexact));
     let rounded = r#"{"observations":[{"property":"urn:t","value":"$.t","scale":3,"decimals":1}]}"#;
-    let bytes = compile(Format::Json, rounded)
-        .write(&from.normalize(B256::ZERO, payload, NOW, &mut Counter::default()).unwrap(), &mut Counter::default());
+    let bytes = compile(Format::Json, rounded).write(
+        &from.normalize(B256::ZERO, payload, NOW, &mut WorkCounter::default()).unwrap(),
+        &mut WorkCounter::default(),
+    );
     assert_eq!(bytes.unwrap(), br#"{"t":7.2}"#);
 }
 
 #[test]
-fn percent_is_written_in_a_pack_that_may_have_it() {
+fn encoding_percent_sets_senml_version() {
     let from = compile(Format::Json, r#"{"observations":[{"property":"urn:h","value":"$.h"}]}"#);
-    let observations = from.normalize(B256::ZERO, br#"{"h":52.5}"#, NOW, &mut Counter::default()).unwrap();
+    let observations = from.normalize(B256::ZERO, br#"{"h":52.5}"#, NOW, &mut WorkCounter::default()).unwrap();
     let written = |format, unit: &str| {
         let to = compile(format, &format!(r#"{{"observations":[{{"property":"urn:h","value":"h"{unit}}}]}}"#));
-        let pack = to.write(&observations, &mut Counter::default()).unwrap();
-        assert_eq!(shown(&to, &pack).unwrap(), ["h=52.5 %"]);
+        let pack = to.write(&observations, &mut WorkCounter::default()).unwrap();
+        assert_eq!(summarize(&to, &pack).unwrap(), ["h=52.5 %"]);
         String::from_utf8_lossy(&pack).into_owned()
     };
     assert_eq!(written(Format::SenmlJson, ""), r#"[{"bver":26,"n":"h","t":1700000000,"u":"/100","v":52.5}]"#);
@@ -311,7 +318,7 @@ fn percent_is_written_in_a_pack_that_may_have_it() {
 }
 
 #[test]
-fn mistakes_in_documents_are_pointed_at() {
+fn errors_include_json_pointer() {
     for (format, program, at) in [
         (Format::Json, r#"{"observations":[}"#, "byte 17"),
         (Format::Json, r#"{"observations":[]}"#, "/observations"),
@@ -358,14 +365,14 @@ fn mistakes_in_documents_are_pointed_at() {
         (Format::AbiCall, r#"{"call":"f(uint7 a)","observations":[{"property":"urn:t","value":"a"}]}"#, "/call"),
     ] {
         match Mapping::compile(&model(), format, program.as_bytes()) {
-            Err(Error::InvalidMapping { at: place, .. }) => assert_eq!(place, at, "{program}"),
+            Err(Error::InvalidMapping { at: location, .. }) => assert_eq!(location, at, "{program}"),
             other => panic!("{program}: {other:?}"),
         }
     }
 }
 
 #[test]
-fn lists_of_a_mapping_are_bounded_at_their_limits() {
+fn enforces_list_length_limits() {
     let absent = |count: usize| {
         let program = format!(
             r#"{{"observations":[{{"property":"urn:t","value":"$.a","absent":[{}]}}]}}"#,
@@ -382,17 +389,20 @@ fn lists_of_a_mapping_are_bounded_at_their_limits() {
         Mapping::compile(&model(), Format::Json, program.as_bytes())
     };
     assert!(parts(4).is_ok());
-    assert!(parts(0).is_err() && parts(5).unwrap_err().to_string().contains("1 to 4 places"));
+    assert!(parts(0).is_err() && parts(5).unwrap_err().to_string().contains("1 to 4 selectors"));
 }
 
 #[test]
-fn work_is_bounded_at_its_limits() {
+fn enforces_observation_step_and_size_limits() {
     let mapping = compile(Format::Json, r#"{"observations":[{"property":"urn:t","each":"$","value":"@"}]}"#);
     let list = |count: usize| format!("[{}]", vec!["1"; count].join(","));
-    assert_eq!(shown(&mapping, list(256).as_bytes()).unwrap().len(), 256);
-    assert_eq!(shown(&mapping, list(257).as_bytes()), Err(Error::LimitExceeded { what: "observations", limit: 256 }));
+    assert_eq!(summarize(&mapping, list(256).as_bytes()).unwrap().len(), 256);
+    assert_eq!(
+        summarize(&mapping, list(257).as_bytes()),
+        Err(Error::LimitExceeded { what: "observations", limit: 256 })
+    );
     let endless = r#"{"layout":[{"repeat":"60000","layout":[{"name":"a","compute":"1"}]}],"observations":[{"property":"urn:s","constant":"x"}]}"#;
     assert_eq!(binary(endless, "00"), ["steps exceed the limit of 4096"]);
     let long = vec![b' '; 24 * 1024 + 1];
-    assert!(matches!(shown(&mapping, &long), Err(Error::LimitExceeded { .. })));
+    assert!(matches!(summarize(&mapping, &long), Err(Error::LimitExceeded { .. })));
 }

@@ -1,23 +1,23 @@
-//! What the crate's own sources must not have, by a search as well as by a lint: floating point, and texts that another compiler would
-//! write otherwise.
+//! Searches the crate's sources for constructs that could differ between nodes: floating-point types, `HashMap` and
+//! debug formatting. This backs up the Clippy lints.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use std::{fs, path::Path};
 
-/// Names of the files in a folder whose text is wrong.
-fn search(folder: &Path, is_wrong: fn(&str) -> bool, found: &mut Vec<String>) {
-    for entry in fs::read_dir(folder).unwrap() {
+/// Collects the files under `dir` whose contents match `is_forbidden`.
+fn search(dir: &Path, is_forbidden: fn(&str) -> bool, found: &mut Vec<String>) {
+    for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            search(&path, is_wrong, found);
-        } else if is_wrong(&fs::read_to_string(&path).unwrap()) {
+            search(&path, is_forbidden, found);
+        } else if is_forbidden(&fs::read_to_string(&path).unwrap()) {
             found.push(path.display().to_string());
         }
     }
 }
 
-fn found(is_wrong: fn(&str) -> bool) -> Vec<String> {
+fn found(is_forbidden: fn(&str) -> bool) -> Vec<String> {
     let mut found = Vec::new();
-    search(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), is_wrong, &mut found);
+    search(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), is_forbidden, &mut found);
     found
 }
 
@@ -30,13 +30,13 @@ fn no_source_names_a_floating_point_type() {
     assert_eq!(found(has_floats), Vec::<String>::new());
 }
 
-/// Messages come into logs of the chain, and what `{:?}` escapes depends on the compiler's version of Unicode.
+/// The escaping of `{:?}` depends on the compiler's Unicode version, and error messages must be deterministic.
 #[test]
-fn no_message_is_written_as_for_debugging() {
-    let is_for_debugging = |text: &str| {
+fn no_message_uses_debug_formatting() {
+    let uses_debug_format = |text: &str| {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         let is_test = text.contains("#[test]") && code.len() == text.len();
         !is_test && code.lines().any(|line| line.contains(":?}") && !line.trim_start().starts_with("//"))
     };
-    assert_eq!(found(is_for_debugging), Vec::<String>::new());
+    assert_eq!(found(uses_debug_format), Vec::<String>::new());
 }

@@ -1,4 +1,4 @@
-//! Agreement with another implementation of UCUM on random pairs of units, to the precision of its floating point.
+//! Compares conversions between random units with the `octofhir-ucum` crate, within its floating-point precision.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use octofhir_ucum as other;
 use pervade_semantics::{
@@ -6,7 +6,7 @@ use pervade_semantics::{
     ucum::{Conversion, Unit},
 };
 
-/// Units that are combined; their dimensions meet often.
+/// The units to combine. Many of them share a dimension.
 const ATOMS: [&str; 60] = [
     "m", "s", "g", "K", "C", "cd", "rad", "[in_i]", "[ft_us]", "[mi_i]", "[nmi_i]", "min", "h", "d", "wk", "mo", "a",
     "[lb_av]", "[oz_tr]", "t", "N", "Pa", "J", "W", "A", "V", "F", "Ohm", "S", "Wb", "T", "H", "lm", "lx", "Bq", "Gy",
@@ -19,7 +19,7 @@ const METRIC: [&str; 24] = [
     "kat", "Hz", "cal",
 ];
 
-/// xorshift64*
+/// An xorshift64* generator.
 struct Random(u64);
 
 impl Random {
@@ -43,7 +43,7 @@ impl Random {
         text
     }
 
-    /// A unit of the same dimension, most of the time: the same atoms with other prefixes, or a known relative.
+    /// Returns a random unit, the same unit, or a member of a family of commensurable units.
     fn relative(&mut self, unit: &str) -> String {
         const FAMILIES: [&[&str]; 12] = [
             &["m", "km", "[in_i]", "[ft_us]", "[mi_i]", "[nmi_i]", "pc", "AU", "cm"],
@@ -76,7 +76,7 @@ impl Random {
     }
 }
 
-/// Thirty significant digits at most: more than a double has.
+/// Converts a rational to `f64` through a decimal that has more digits than a double can hold.
 fn approximate(number: &Rational) -> f64 {
     for exponent in [60, 40, 20, 0, -20, -40, -60] {
         let scaled = number.to_scaled(exponent - 25, Rounding::HalfEven).unwrap();

@@ -1,4 +1,4 @@
-//! UCUM's functional tests: `fixtures` of this project hold the whole file; here is what each kind of case means.
+//! Representative cases from the UCUM functional tests. The complete suite is among the project's conformance fixtures.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use pervade_semantics::{
     Error,
@@ -7,7 +7,7 @@ use pervade_semantics::{
 };
 
 #[test]
-fn expressions_that_ucum_accepts_are_valid() {
+fn accepts_valid_expressions() {
     for unit in [
         "m",
         "/m",
@@ -37,7 +37,7 @@ fn expressions_that_ucum_accepts_are_valid() {
 }
 
 #[test]
-fn expressions_that_ucum_refuses_are_invalid() {
+fn rejects_invalid_expressions() {
     for unit in [
         "m/",
         "10+3/ul",
@@ -77,7 +77,7 @@ fn converted(number: &str, from: &str, to: &str, digits: i32) -> String {
 }
 
 #[test]
-fn conversions_are_exact_to_the_digits_asked_for() {
+fn conversions_are_exact_to_requested_digits() {
     for (number, from, to, digits, expected) in [
         ("6.3", "mm", "m", 4, "63"),
         ("1", "4.[pi].10*-7.N", "N", 29, "125663706143591729538506"),
@@ -102,14 +102,14 @@ fn conversions_are_exact_to_the_digits_asked_for() {
 }
 
 #[test]
-fn a_result_with_more_digits_than_asked_for_is_inexact_unless_rounded() {
+fn inexact_results_require_rounding() {
     let number = Decimal::parse("100").unwrap();
     assert_eq!(convert(&number, "[degF]", "Cel", -2, Rounding::Exact), Err(Error::Inexact));
     assert_eq!(convert(&number, "Cel", "[degF]", 0, Rounding::Exact).unwrap(), 212.into());
 }
 
 #[test]
-fn units_without_exact_values_are_refused_by_name() {
+fn conversion_errors_name_nonlinear_units() {
     for (from, to, name) in [
         ("B[SPL]", "Pa", "B[SPL]"),
         ("dB", "Np", "B"),
@@ -129,7 +129,7 @@ fn units_without_exact_values_are_refused_by_name() {
 }
 
 #[test]
-fn worst_units_are_bounded() {
+fn enforces_unit_limits() {
     let deep = |depth: usize| format!("{}m{}", "(".repeat(depth), ")".repeat(depth));
     assert!(Unit::parse(&deep(16)).is_ok());
     assert!(matches!(Unit::parse(&deep(17)), Err(Error::LimitExceeded { .. })));

@@ -1,21 +1,21 @@
-//! Inputs that are made to cost: what they take for each unit of work that is charged.
+//! Measures the time per charged work unit for adversarial inputs.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
 use pervade_semantics::{
-    Counter, Error, Format, Mapping, Meter, Model, extract,
+    Error, Format, Mapping, Meter, Model, WorkCounter, extract,
     limits::PAYLOAD_BYTES_MAX,
     number::{Decimal, Rounding},
     prices, ucum,
 };
 use std::time::{Duration, Instant};
 
-/// An input with its work, which is known before.
+/// A named adversarial input.
 struct Case {
     name: &'static str,
-    run: Box<dyn Fn(&mut Counter) -> Result<(), Error>>,
+    run: Box<dyn Fn(&mut WorkCounter) -> Result<(), Error>>,
 }
 
-fn case(name: &'static str, run: impl Fn(&mut Counter) -> Result<(), Error> + 'static) -> Case {
+fn case(name: &'static str, run: impl Fn(&mut WorkCounter) -> Result<(), Error> + 'static) -> Case {
     Case { name, run: Box::new(run) }
 }
 
@@ -33,11 +33,15 @@ fn filled(unit: &str, open: &str, close: &str) -> Vec<u8> {
     (text.trim_end_matches(',').to_owned() + close).into_bytes()
 }
 
-fn parse(format: Format, payload: Vec<u8>) -> impl Fn(&mut Counter) -> Result<(), Error> {
+fn parse(format: Format, payload: Vec<u8>) -> impl Fn(&mut WorkCounter) -> Result<(), Error> {
     move |counter| extract(format, &payload, "$[0][0]", counter).map(drop)
 }
 
-fn normalize(format: Format, program: &str, payload: Vec<u8>) -> impl Fn(&mut Counter) -> Result<(), Error> + use<> {
+fn normalize(
+    format: Format,
+    program: &str,
+    payload: Vec<u8>,
+) -> impl Fn(&mut WorkCounter) -> Result<(), Error> + use<> {
     let mapping = Mapping::compile(&model(), format, program.as_bytes()).unwrap();
     move |counter| mapping.normalize(B256::ZERO, &payload, 0, counter).map(drop)
 }
@@ -47,15 +51,15 @@ fn convert(
     from: &'static str,
     to: &'static str,
     exponent: i32,
-) -> impl Fn(&mut Counter) -> Result<(), Error> {
+) -> impl Fn(&mut WorkCounter) -> Result<(), Error> {
     move |counter| {
         counter.spend(prices::NUMBER + prices::UNIT_BYTE * (from.len() + to.len()) as u64)?;
         ucum::convert(&Decimal::parse(number)?, from, to, exponent, Rounding::HalfEven).map(drop)
     }
 }
 
-/// Compiles a mapping with as many rules as there may be, for which the document says this.
-fn compile(setting: &str) -> impl Fn(&mut Counter) -> Result<(), Error> + use<> {
+/// Compiles a mapping with the maximum number of rules and the given document-level setting.
+fn compile(setting: &str) -> impl Fn(&mut WorkCounter) -> Result<(), Error> + use<> {
     let rules = vec![r#"{"property":"urn:s","constant":1}"#; 128].join(",");
     let program = format!(r#"{{{setting},"observations":[{rules}]}}"#);
     move |counter| {
@@ -83,11 +87,11 @@ fn cases() -> Vec<Case> {
             let points: Vec<_> = (1..=250).map(|n| format!("[{n}e-380,7e-381]")).collect();
             compile(&format!(r#""time":{{"path":"$","format":"unix-s","table":[{}]}}"#, points.join(",")))
         }),
-        case("numbers of thousands of places as text", {
+        case("numbers with thousands of digits as strings", {
             let program = r#"{"observations":[{"property":"urn:s","each":"$","value":"@"}]}"#;
             normalize(Format::Json, program, format!("[{}]", vec!["7e-4090"; 250].join(",")).into_bytes())
         }),
-        case("a long text for each of many values", {
+        case("long string compared with many values", {
             let condition = format!(r#"{{"path":"$.b","in":[{}]}}"#, vec!["1"; 11_000].join(","));
             let program = format!(
                 r#"{{"observations":[{{"property":"urn:s","each":"$.a","constant":"x","when":{condition}}}]}}"#
@@ -95,18 +99,18 @@ fn cases() -> Vec<Case> {
             let times = vec!["1"; 20].join(",");
             normalize(Format::Json, &program, format!(r#"{{"a":[{times}],"b":"{}"}}"#, "9".repeat(20_000)).into_bytes())
         }),
-        case("texts of far numbers", {
+        case("strings with extreme exponents", {
             let absent: Vec<_> = (1..=64).map(|n| n.to_string()).collect();
             let program = r#"{"observations":[{"property":"urn:t","each":"$","value":"@","absent":[ABSENT]}]}"#;
             normalize(Format::Json, &program.replace("ABSENT", &absent.join(",")), filled("\"1e4096\",", "[", "]"))
         }),
-        case("fields of far numbers as text", {
+        case("text fields with extreme exponents", {
             let absent: Vec<_> = (1..=64).map(|n| n.to_string()).collect();
             let program = r#"{"layout":[{"repeat":"rest","layout":[{"name":"a","bytes":6,"type":"text","absent":[ABSENT]},{"name":"b","compute":"1 || a"}]}],
                 "observations":[{"property":"urn:t","value":"b"}]}"#;
             normalize(Format::Binary, &program.replace("ABSENT", &absent.join(",")), filled("1e4096", "", ""))
         }),
-        case("rules about many fields that are not there", {
+        case("rules that test many missing fields", {
             let names: Vec<_> = (0..240).map(|n| format!("a{n}")).collect();
             let fields: Vec<_> = names.iter().map(|name| format!(r#"{{"name":"{name}","bits":1}}"#)).collect();
             let tests: Vec<_> = names.iter().map(|name| format!(r#"{{"path":"{name}","exists":true}}"#)).collect();
@@ -118,12 +122,12 @@ fn cases() -> Vec<Case> {
             );
             normalize(Format::Binary, &program, vec![0; 200])
         }),
-        case("one SenML pack again and again", {
+        case("repeated SenML pack", {
             let program = r#"{"content":{"each":"$.a","value":"$.p","mapping":{"format":"SenmlJson","observations":[{"property":"urn:t","value":"x"}]}}}"#;
             let (times, records) = (vec!["1"; 30].join(","), vec!["{}"; 7_000].join(","));
             normalize(Format::Json, program, format!(r#"{{"a":[{times}],"p":[{records}]}}"#).into_bytes())
         }),
-        case("SenML records of a long base name", {
+        case("SenML records with a long base name", {
             let program = r#"{"observations":[{"property":"urn:t","value":"x"}]}"#;
             let records = vec![r#"{"v":1}"#; 1_400].join(",");
             normalize(
@@ -151,8 +155,8 @@ fn cases() -> Vec<Case> {
             "CBOR bigfloats",
             parse(Format::Cbor, [vec![0x9f], [0xc5, 0x82, 0x39, 0x04, 0x4b, 0x03].repeat(4_000), vec![0xff]].concat()),
         ),
-        case("lengths that promise", parse(Format::Cbor, vec![0x9b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff])),
-        case("SenML of far exponents", {
+        case("oversized lengths", parse(Format::Cbor, vec![0x9b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff])),
+        case("SenML with extreme exponents", {
             let program = r#"{"observations":[{"property":"urn:t","value":"a"}]}"#;
             normalize(
                 Format::SenmlJson,
@@ -160,7 +164,7 @@ fn cases() -> Vec<Case> {
                 filled("{\"n\":\"b\",\"v\":1e900,\"bv\":1e-99,\"t\":1e-99},", "[", "]"),
             )
         }),
-        case("curves", {
+        case("logarithms", {
             let curves = r#"{"observations":[{"property":"urn:t","each":"$","value":"@"},{"property":"urn:t","each":"$","compute":"CURVES","with":{"x":"@"}}]}"#;
             let program = curves.replace("CURVES", &vec!["ln(x)"; 40].join("+"));
             normalize(Format::Json, &program, format!("[{}]", vec!["0.7500001"; 50].join(",")).into_bytes())
@@ -229,7 +233,7 @@ fn cases() -> Vec<Case> {
             let epcs: String = (0..1_000).map(|n| format!("<epc>a:{n}</epc>")).collect();
             normalize(Format::Epcis, program, format!("{open}{epcs}</epcList></ObjectEvent>").into_bytes())
         }),
-        case("EPCIS reports with what their element says", {
+        case("EPCIS reports that inherit metadata", {
             let program = r#"{"observations":[{"property":"urn:s","value":"$.action"}]}"#;
             let time = "2026-12-18T16:00:00.123456Z";
             let (device, reports) = ("a".repeat(1_000), vec!["{}"; 7_200].join(","));
@@ -252,13 +256,13 @@ fn cases() -> Vec<Case> {
             let program = r#"{"observations":[{"property":"urn:t","value":"x"}]}"#;
             normalize(Format::MBus, program, [0x01, 0x5a, 5].repeat(4_000))
         }),
-        case("patterns that nearly fit", {
+        case("patterns that nearly match", {
             let rules: Vec<_> =
                 (0..100).map(|n| format!(r#"{{"property":"urn:t","value":"{{*}}a{{:number}}b{n}{{*}}"}}"#)).collect();
             let program = format!(r#"{{"observations":[{}]}}"#, rules.join(","));
             normalize(Format::Text, &program, filled("a+ ", "", ""))
         }),
-        case("lines that look for what others say", {
+        case("lookups across lines", {
             let program =
                 r#"{"lines":["{a};{b}","{a}"],"observations":[{"property":"urn:t","compute":"a + default(b, 0)"}]}"#;
             normalize(Format::Text, program, "1\n".repeat(700).into_bytes())
@@ -268,12 +272,12 @@ fn cases() -> Vec<Case> {
             let (elements, times) = (vec![r#"{"x":{"y":2}}"#; 1_400].join(","), vec!["1"; 100].join(","));
             normalize(Format::Json, program, format!(r#"{{"a":[{elements}],"b":[{times}]}}"#).into_bytes())
         }),
-        case("filters of far exponents", {
+        case("filters with extreme exponents", {
             let program = r#"{"observations":[{"property":"urn:t","each":"$.b","value":"$.a[?@ == 1e4096]"}]}"#;
             let (elements, times) = (vec!["7e-4096"; 2_800].join(","), vec!["1"; 100].join(","));
             normalize(Format::Json, program, format!(r#"{{"a":[{elements}],"b":[{times}]}}"#).into_bytes())
         }),
-        case("units in words", {
+        case("units in strings", {
             let program = r#"{"observations":[{"property":"urn:t","each":"$","value":"@"}]}"#;
             normalize(
                 Format::Json,
@@ -281,11 +285,11 @@ fn cases() -> Vec<Case> {
                 format!("[{}]", vec![format!("\"1 {}\"", "µx/".repeat(60)); 100].join(",")).into_bytes(),
             )
         }),
-        case("coordinates and times in words", {
+        case("timestamps in strings", {
             let program = r#"{"observations":[{"property":"urn:s","each":"$","constant":"x","time":{"path":"@","format":"%d.%m.%Y"}}]}"#;
             normalize(Format::Json, program, filled("\"01.01.2026\",", "[", "]"))
         }),
-        case("base64 inside", {
+        case("nested base64", {
             let program = r#"{"content":{"value":"$","encoding":"base64","mapping":{"format":"Binary","observations":[{"property":"urn:t","value":{"offset":0,"bits":8}}]}}}"#;
             normalize(Format::Json, program, filled("AAAA", "\"", "\""))
         }),
@@ -295,7 +299,7 @@ fn cases() -> Vec<Case> {
                 vec![format!("\"https://a.example/01/09506000134352/21/{}\"", "%2f".repeat(30)); 180].join(",");
             normalize(Format::Json, program, format!("[{payload}]").into_bytes())
         }),
-        case("many wrong values", {
+        case("many invalid values", {
             let program = r#"{"observations":[{"property":"urn:t","each":"$","value":"@"}]}"#;
             normalize(Format::Json, program, filled("\"x\",", "[", "]"))
         }),
@@ -315,11 +319,11 @@ fn cases() -> Vec<Case> {
             convert("1", "[m_e]9.[h]9.[e]9.[k]9.[G]9", "[m_e]9.[h]9.[e]9.[k]9.[G]9.1", -100),
         ),
         case("exponents apart", convert("1e128", "Ym", "ym", -128)),
-        case("prefixes that are none", convert("1", "YZEPTGMkhdadcmunpfazyKiMiGiTi", "m", 0)),
+        case("invalid prefixes", convert("1", "YZEPTGMkhdadcmunpfazyKiMiGiTi", "m", 0)),
     ]
 }
 
-/// What this thread had of a processor, where the system tells: other programs do not count.
+/// Returns this thread's CPU time if the OS reports it, so that other processes do not affect the measurement.
 fn processor_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split(' ').next()?.parse().ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
@@ -333,7 +337,7 @@ fn worst_inputs_take_bounded_time_for_their_work() {
         let mut best = Duration::MAX;
         let mut work = 0;
         for _ in 0..3 {
-            let mut counter = Counter::default();
+            let mut counter = WorkCounter::default();
             let (start, before) = (Instant::now(), processor_time());
             let _ = run(&mut counter);
             let taken = processor_time().zip(before).map(|(after, before)| after.saturating_sub(before));
@@ -345,18 +349,19 @@ fn worst_inputs_take_bounded_time_for_their_work() {
         slowest = slowest.max(nanos / work);
         assert!(best < Duration::from_secs(1), "{name} takes {best:?}");
     }
-    assert!(slowest < 200, "{slowest} ns for a unit of work, even without optimizations");
+    assert!(slowest < 200, "{slowest} ns per work unit is too slow, even for an unoptimized build");
 }
 
-/// A decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4) are one value, and nothing more is.
+/// A decimal fraction tag, its array and a bignum (RFC 8949, section 3.4.4) count as one value. Any further nesting
+/// counts toward the depth limit.
 #[test]
-fn a_number_in_cbor_is_read_at_the_deepest_level() {
+fn cbor_numbers_do_not_count_toward_depth() {
     use pervade_semantics::{cbor, json};
     let value = json::parse(b"[0.123456789012345678901234567891]", 1).unwrap();
     let written = cbor::write(&value);
     assert_eq!(cbor::parse(&written, 1).unwrap(), value);
     assert!(cbor::parse(&written, 0).unwrap_err().to_string().contains("nested"));
-    // An array behind a number, and a fourth level in one.
+    // An array after a number, and a fourth level inside a number.
     let too_deep: [&[u8]; 2] = [&[0x82, 0xc2, 0x41, 1, 0x80], &[0x81, 0xc4, 0x82, 0, 0xc6, 0xc2, 0x41, 1]];
     for bytes in too_deep {
         assert!(cbor::parse(bytes, 2).is_ok());

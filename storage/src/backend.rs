@@ -1,12 +1,12 @@
-//! [`Database`]: RocksDB with named columns. After a write or sync has failed it refuses all others.
+//! Defines [`Database`], a RocksDB wrapper with named columns that rejects all writes after a write or sync fails.
 //!
-//! In a simulation a [`MemoryDisk`] takes RocksDB's place: the only point where the two differ is here.
+//! Simulations replace RocksDB with a [`MemoryDisk`]. This module is the only place that distinguishes the two.
 use crate::{
     StorageError,
     codec::key::after_prefix,
     columns::Column,
     memory_disk::{MemoryDisk, RecordChange},
-    records::{MemoryRecords, Record, Records},
+    records::{MemoryIterator, Record, RecordIterator},
 };
 use alloy_primitives::Bytes;
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rocksdb::{DB, ReadOptions, WaitForCompactOptions, WriteBatch, WriteOptions};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// One open database.
+/// An open database.
 pub(crate) struct Database {
     engine: Engine,
     read_only: bool,
@@ -23,20 +23,20 @@ pub(crate) struct Database {
     puts: AtomicU64,
 }
 
-/// What keeps the records.
+/// The storage engine behind a [`Database`].
 enum Engine {
-    /// Production.
+    /// RocksDB, used in production.
     Rocks(DB),
-    /// Simulations.
+    /// An in-memory disk, used in simulations.
     Memory(MemoryDisk),
 }
 
-/// Why records are read in order.
+/// The access pattern of an iterator, which determines whether it fills the block cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// A few of them, perhaps again soon.
+pub(crate) enum ReadPattern {
+    /// Reads a few records that may be read again soon.
     Lookup,
-    /// All of them, once: they do not deserve a place in the cache.
+    /// Reads many records once, without filling the cache.
     Scan,
 }
 
@@ -46,26 +46,26 @@ struct FailureState {
     watchers: Vec<Sender<String>>,
 }
 
-/// Writes that happen together or not at all.
-pub(crate) enum Batch<'a> {
+/// A set of writes that is applied atomically.
+pub(crate) enum DatabaseBatch<'a> {
     Rocks { rocks: &'a DB, batch: WriteBatch },
     Memory { changes: Vec<RecordChange> },
 }
 
 impl Database {
     pub(crate) fn new(rocks: DB, read_only: bool) -> Self {
-        Self::on(Engine::Rocks(rocks), read_only)
+        Self::with_engine(Engine::Rocks(rocks), read_only)
     }
 
     pub(crate) fn in_memory(disk: MemoryDisk) -> Self {
-        Self::on(Engine::Memory(disk), false)
+        Self::with_engine(Engine::Memory(disk), false)
     }
 
-    fn on(engine: Engine, read_only: bool) -> Self {
+    fn with_engine(engine: Engine, read_only: bool) -> Self {
         Self { engine, read_only, failure: Mutex::default(), reads: AtomicU64::new(0), puts: AtomicU64::new(0) }
     }
 
-    /// For upkeep and statistics; `None` in a simulation.
+    /// Returns the RocksDB instance for maintenance and statistics, or `None` in a simulation.
     pub(crate) const fn rocks(&self) -> Option<&DB> {
         match &self.engine {
             Engine::Rocks(rocks) => Some(rocks),
@@ -76,7 +76,7 @@ impl Database {
         self.read_only
     }
 
-    /// One record.
+    /// Reads one record.
     pub(crate) fn get(&self, column: Column, key: &[u8]) -> Result<Option<Record<'_>>, StorageError> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         match &self.engine {
@@ -88,31 +88,39 @@ impl Database {
         }
     }
 
-    /// Records whose keys begin with `prefix`. The caller seeks, and asks for the status at the end.
-    pub(crate) fn records(&self, column: Column, prefix: &[u8], purpose: Purpose) -> Result<Records<'_>, StorageError> {
+    /// Returns an iterator over the keys that start with `prefix`. The caller must seek first and check the iterator's
+    /// status at the end.
+    pub(crate) fn records(
+        &self,
+        column: Column,
+        prefix: &[u8],
+        pattern: ReadPattern,
+    ) -> Result<RecordIterator<'_>, StorageError> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         let end = after_prefix(prefix);
         match &self.engine {
             Engine::Rocks(rocks) => {
                 let mut options = ReadOptions::default();
-                options.fill_cache(purpose == Purpose::Lookup);
+                options.fill_cache(pattern == ReadPattern::Lookup);
                 if let Some(end) = end {
                     options.set_iterate_upper_bound(end);
                 }
-                Ok(Records::Rocks(rocks.raw_iterator_cf_opt(handle(rocks, column)?, options)))
+                Ok(RecordIterator::Rocks(rocks.raw_iterator_cf_opt(handle(rocks, column)?, options)))
             }
-            Engine::Memory(disk) => Ok(Records::Memory(MemoryRecords { disk: disk.clone(), column, end, at: None })),
+            Engine::Memory(disk) => {
+                Ok(RecordIterator::Memory(MemoryIterator { disk: disk.clone(), column, end, at: None }))
+            }
         }
     }
 
-    /// Calls `each` with every record whose key begins with `prefix`, in order, until it answers `false`.
+    /// Calls `each` in key order for every record whose key starts with `prefix`, until it returns `false`.
     pub(crate) fn for_each(
         &self,
         column: Column,
         prefix: &[u8],
         mut each: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        let mut records = self.records(column, prefix, Purpose::Scan)?;
+        let mut records = self.records(column, prefix, ReadPattern::Scan)?;
         records.seek(prefix);
         while let Some((key, value)) = records.item() {
             if !each(key, value)? {
@@ -123,33 +131,33 @@ impl Database {
         records.status().map_err(StorageError::database("scan"))
     }
 
-    pub(crate) fn batch(&self) -> Batch<'_> {
+    pub(crate) fn batch(&self) -> DatabaseBatch<'_> {
         match &self.engine {
-            Engine::Rocks(rocks) => Batch::Rocks { rocks, batch: WriteBatch::default() },
-            Engine::Memory(_) => Batch::Memory { changes: Vec::new() },
+            Engine::Rocks(rocks) => DatabaseBatch::Rocks { rocks, batch: WriteBatch::default() },
+            Engine::Memory(_) => DatabaseBatch::Memory { changes: Vec::new() },
         }
     }
 
-    /// Writes. With `sync` this and everything written before is durable when it returns. A failure is final.
-    pub(crate) fn write(&self, batch: Batch<'_>, sync: bool) -> Result<(), StorageError> {
+    /// Writes a batch. With `sync`, this and all earlier writes are durable on return. A failure is permanent.
+    pub(crate) fn write(&self, batch: DatabaseBatch<'_>, sync: bool) -> Result<(), StorageError> {
         self.check_writable("write")?;
         self.puts.fetch_add(batch.len() as u64, Ordering::Relaxed);
         let written = match (&self.engine, batch) {
-            (Engine::Rocks(rocks), Batch::Rocks { batch, .. }) => {
+            (Engine::Rocks(rocks), DatabaseBatch::Rocks { batch, .. }) => {
                 let mut options = WriteOptions::default();
                 options.set_sync(sync);
                 options.set_memtable_insert_hint_per_batch(true);
                 rocks.write_opt(batch, &options).map_err(StorageError::database("write"))
             }
-            (Engine::Memory(disk), Batch::Memory { changes }) => disk.write(changes, sync),
-            (Engine::Rocks(_), Batch::Memory { .. }) | (Engine::Memory(_), Batch::Rocks { .. }) => {
-                Err(StorageError::Stopped { reason: "a batch of another database".into() })
+            (Engine::Memory(disk), DatabaseBatch::Memory { changes }) => disk.write(changes, sync),
+            (Engine::Rocks(_), DatabaseBatch::Memory { .. }) | (Engine::Memory(_), DatabaseBatch::Rocks { .. }) => {
+                Err(StorageError::Stopped { reason: "the batch belongs to another database".into() })
             }
         };
         written.inspect_err(|error| self.fail(error.to_string()))
     }
 
-    /// Makes durable what was written without `sync`.
+    /// Makes all unsynced writes durable.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
         self.check_writable("sync")?;
         let synced = match &self.engine {
@@ -159,8 +167,8 @@ impl Database {
         synced.inspect_err(|error| self.fail(error.to_string()))
     }
 
-    /// Writes memtables to files, and waits for compactions.
-    pub(crate) fn settle(&self) -> Result<(), StorageError> {
+    /// Flushes the memtables and waits for compactions to finish.
+    pub(crate) fn flush_and_compact(&self) -> Result<(), StorageError> {
         let Engine::Rocks(rocks) = &self.engine else { return Ok(()) };
         let mut options = WaitForCompactOptions::default();
         options.set_flush(true);
@@ -177,13 +185,13 @@ impl Database {
         }
     }
 
-    /// Refuses everything from now on, and tells those who watch.
+    /// Rejects all further writes and notifies the failure watchers.
     pub(crate) fn fail(&self, reason: String) {
-        tracing::error!(error = %reason, "storage stops");
+        tracing::error!(error = %reason, "storage failed; rejecting further writes");
         let mut failure = self.failure.lock();
         if failure.reason.is_none() {
             for watcher in failure.watchers.drain(..) {
-                let _ = watcher.send(reason.clone()); // its receiver may be gone
+                let _ = watcher.send(reason.clone()); // The receiver may have been dropped.
             }
             failure.reason = Some(reason);
         }
@@ -193,26 +201,26 @@ impl Database {
         self.failure.lock().reason.clone()
     }
 
-    /// Gets one message when storage stops; at once, if it has.
+    /// Returns a channel that receives the reason when storage fails, or immediately if it has already failed.
     pub(crate) fn watch_failure(&self) -> Receiver<String> {
         let (sender, receiver) = bounded(1);
         let mut failure = self.failure.lock();
         match &failure.reason {
             Some(reason) => {
-                let _ = sender.send(reason.clone()); // has room, and the receiver is here
+                let _ = sender.send(reason.clone()); // Cannot fail: the channel is empty and connected.
             }
             None => failure.watchers.push(sender),
         }
         receiver
     }
 
-    /// Point reads and seeks, and records written, since the database was opened.
+    /// Returns the number of reads (point lookups and iterators) and of records written since opening.
     pub(crate) fn io_counts(&self) -> (u64, u64) {
         (self.reads.load(Ordering::Relaxed), self.puts.load(Ordering::Relaxed))
     }
 }
 
-impl Batch<'_> {
+impl DatabaseBatch<'_> {
     pub(crate) fn put(&mut self, column: Column, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         match self {
             Self::Rocks { rocks, batch } => batch.put_cf(handle(rocks, column)?, key, value),
@@ -227,7 +235,7 @@ impl Batch<'_> {
         }
         Ok(())
     }
-    /// `None` deletes.
+    /// Puts `value`, or deletes the key if it is `None`.
     pub(crate) fn set<T: AsRef<[u8]> + ?Sized>(
         &mut self,
         column: Column,
@@ -257,6 +265,6 @@ impl Batch<'_> {
 }
 
 pub(crate) fn handle(rocks: &DB, column: Column) -> Result<&rocksdb::ColumnFamily, StorageError> {
-    let missing = || StorageError::Damaged { column: column.name(), reason: "the column is missing".into() };
+    let missing = || StorageError::Corrupt { column: column.name(), reason: "the column is missing".into() };
     rocks.cf_handle(column.name()).ok_or_else(missing)
 }

@@ -1,7 +1,7 @@
-//! Adding blocks below the first one that is kept.
+//! Adds blocks below the first retained block.
 //!
-//! The marker `first_block` moves in the same batch as the blocks, so there is never a gap. It stops at 1, not 0: the
-//! directory has still not executed these blocks, and has neither their states nor their observations.
+//! The `first_block` marker is updated in the same batch as the blocks, so there is never a gap. It stops at 1 instead
+//! of 0, because this node has not executed the backfilled blocks and has neither their state nor their observations.
 use crate::{
     ExecutedBlock, Storage, StorageError,
     codec::{key::block_key, meta},
@@ -13,17 +13,19 @@ use alloy_primitives::Bytes;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Adds the ancestors of [`Self::first_block`], newest first, with their certificates, changes of the validators and indices. Durable
-    /// when this returns. The caller has checked bodies, receipts and certificates against the headers.
+    /// Durably adds the ancestors of [`Self::first_block`], newest first, with their certificates, validator changes
+    /// and index entries.
+    ///
+    /// The caller must have verified the bodies, receipts and certificates against the headers.
     ///
     /// # Errors
-    /// [`StorageError::Inconsistent`]: they are not the missing ancestors, or old blocks are being pruned; nothing was written.
-    /// Others are fatal.
+    /// Returns [`StorageError::Inconsistent`] without writing anything if the blocks are not the missing ancestors or
+    /// if block pruning is enabled. Other errors are fatal.
     pub fn backfill(&self, blocks: &[(ExecutedBlock, Bytes)]) -> Result<(), StorageError> {
         let store = self.store();
         let mut first = self.first_block();
         if store.options.blocks_kept.is_some() {
-            return Err(StorageError::Inconsistent { number: first, reason: "older blocks are being pruned".into() });
+            return Err(StorageError::Inconsistent { number: first, reason: "block pruning is enabled".into() });
         }
         let mut parent = self.header(first)?.ok_or(StorageError::UnknownBlock { number: first })?.parent_hash;
         let mut batch = store.database.batch();

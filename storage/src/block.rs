@@ -1,81 +1,82 @@
-//! Blocks as this project stores and passes them: alloy's types with senders and hash.
+//! Block types: alloy's types extended with hashes, senders and execution results.
 use crate::Receipt;
 use alloy_consensus::{EthereumTxEnvelope, Header, TxEip4844};
 use alloy_primitives::{Address, B256, Bloom, Bytes, U256};
 use std::sync::Arc;
 
-/// A transaction as it stands in a block (blob transactions without their sidecars).
+/// A transaction as included in a block. EIP-4844 transactions have no sidecar.
 pub type Transaction = EthereumTxEnvelope<TxEip4844>;
-/// A block as it travels.
+/// A block as encoded on the network.
 pub type Block = alloy_consensus::Block<Transaction>;
 
-/// A block with what is costly to compute: its hash and the senders of its transactions.
+/// A block with its hash and transaction senders, which are expensive to compute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecoveredBlock {
-    /// Hash of the header.
+    /// The block hash.
     pub hash: B256,
-    /// Header and body.
+    /// The header and body.
     pub block: Block,
-    /// One for each transaction, in order.
+    /// The sender of each transaction, in order.
     pub senders: Vec<Address>,
 }
 
 impl RecoveredBlock {
-    /// The header.
+    /// Returns the header.
     pub fn header(&self) -> &Header {
         &self.block.header
     }
-    /// The block number.
+    /// Returns the block number.
     pub fn number(&self) -> u64 {
         self.block.header.number
     }
 }
 
-/// A block with all that its execution produced: what `Storage::commit` makes durable.
+/// A block with the results of its execution, ready for `Storage::commit`.
 #[derive(Debug, Clone)]
 pub struct ExecutedBlock {
     /// The block.
     pub block: Arc<RecoveredBlock>,
-    /// One for each transaction, in order.
+    /// The receipt of each transaction, in order.
     pub receipts: Arc<Vec<Receipt>>,
-    /// The state after it, relative to its parent.
+    /// The state changes relative to the parent block.
     pub state: Arc<crate::StateUpdate>,
-    /// Sum of difficulties up to and with this block (zero on Pervade networks).
+    /// The sum of all difficulties up to and including this block. It is zero on Pervade networks.
     pub total_difficulty: U256,
-    /// The encoded validator set that decides the next block, whose hash the header's `extraData` is; `None` on chains
-    /// without validators.
+    /// The encoded validator set for the next block, or `None` on chains without validators. Its hash is the header's
+    /// `extraData`.
     pub next_validators: Option<Bytes>,
 }
 
 impl ExecutedBlock {
-    /// For those who are told of it. What it changes in the state is by far the largest part, and would stay in memory until the
-    /// slowest of them has read it.
+    /// Drops the state update before the block is broadcast to subscribers.
+    ///
+    /// The update is by far the largest part, and would otherwise stay in memory until the slowest subscriber has
+    /// received the block.
     #[must_use]
     pub fn without_state(self) -> Self {
         Self { state: Arc::default(), ..self }
     }
 }
 
-/// Where a transaction stands.
+/// The position of a transaction in the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionLocation {
-    /// Block number.
+    /// The block number.
     pub block_number: u64,
-    /// Position in the block.
+    /// The index within the block.
     pub index: u32,
 }
 
-/// What `eth_getLogs` asks of the index: any of the addresses (all if empty), and at each position any of
-/// the topics (all if empty).
+/// The address and topic criteria of an `eth_getLogs` query. An empty list matches any value.
 #[derive(Debug, Clone, Default)]
 pub struct LogFilter {
-    /// Emitters.
+    /// The accepted log addresses.
     pub addresses: Vec<Address>,
-    /// Up to four positions.
+    /// The accepted topics for each of up to four positions.
     pub topics: Vec<Vec<B256>>,
 }
 
-/// Bloom filter of a block's receipts.
+/// Computes the logs bloom filter of a block's receipts.
 pub fn logs_bloom(receipts: &[Receipt]) -> Bloom {
     alloy_primitives::logs_bloom(receipts.iter().flat_map(|receipt| &receipt.logs))
 }

@@ -1,4 +1,4 @@
-//! Reading blocks, transactions and receipts.
+//! Reads blocks, transactions and receipts.
 use crate::{
     Block, Receipt, RecoveredBlock, Storage, StorageError, Transaction, TransactionLocation,
     backend::Database,
@@ -15,29 +15,31 @@ use alloy_primitives::{Address, B256, U256};
 use std::sync::Arc;
 
 impl Storage {
-    /// Number of a canonical block.
+    /// Returns the number of the canonical block with this hash.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn block_number(&self, hash: &B256) -> Result<Option<u64>, StorageError> {
         let record = self.store().database.get(Column::BlockNumbers, hash.as_slice())?;
         let number = record.map(|record| decode_u64(&record)).transpose()?;
         Ok(number.filter(|number| self.is_visible(*number)))
     }
 
-    /// Hash of a canonical block.
+    /// Returns the hash of the canonical block with this number.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError> {
         if self.is_visible(number) { self.store().block_hash(number) } else { Ok(None) }
     }
 
-    /// Header without its body. Of blocks before [`Self::first_block`] only some are there: ancestors of that block, and those that
-    /// changed the validators.
+    /// Returns a block's header.
+    ///
+    /// Below [`Self::first_block`], only the recent ancestors of that block and the blocks that changed the validator
+    /// set may still have headers.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn header(&self, number: u64) -> Result<Option<Header>, StorageError> {
         if let Some(recent) = self.store().recent.get(number) {
             return Ok(Some(recent.block.header().clone()));
@@ -49,10 +51,10 @@ impl Storage {
         record.map(|record| Ok(decode_header(&record)?.2)).transpose()
     }
 
-    /// Sum of difficulties up to and with this block.
+    /// Returns the sum of all difficulties up to and including this block.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn total_difficulty(&self, number: u64) -> Result<Option<U256>, StorageError> {
         if let Some(recent) = self.store().recent.get(number) {
             return Ok(Some(recent.total_difficulty));
@@ -64,10 +66,11 @@ impl Storage {
         record.map(|record| Ok(decode_header_prefix(&record)?.1)).transpose()
     }
 
-    /// Whole block with senders; recent ones come from memory.
+    /// Returns a block with its senders. Recent blocks are served from memory.
     ///
     /// # Errors
-    /// [`StorageError::BlockNotKept`]; a record cannot be read, or is missing.
+    /// Returns [`StorageError::BlockPruned`] for a pruned block, or another error if a record is unreadable or
+    /// missing.
     pub fn block(&self, number: u64) -> Result<Option<Arc<RecoveredBlock>>, StorageError> {
         if let Some(recent) = self.store().recent.get(number) {
             return Ok(Some(recent.block.clone()));
@@ -76,13 +79,14 @@ impl Storage {
             return Ok(None);
         }
         let read = read_block(&self.store().database, number);
-        Ok(self.store().of_block(number, read)?.map(Arc::new))
+        Ok(self.store().explain_missing(number, read)?.map(Arc::new))
     }
 
-    /// All receipts of a block; recent ones come from memory.
+    /// Returns all receipts of a block. Recent blocks are served from memory.
     ///
     /// # Errors
-    /// [`StorageError::BlockNotKept`]; a record cannot be read, or is missing.
+    /// Returns [`StorageError::BlockPruned`] for a pruned block, or another error if a record is unreadable or
+    /// missing.
     pub fn receipts(&self, number: u64) -> Result<Option<Arc<Vec<Receipt>>>, StorageError> {
         if let Some(recent) = self.store().recent.get(number) {
             return Ok(Some(recent.receipts.clone()));
@@ -91,48 +95,49 @@ impl Storage {
             return Ok(None);
         }
         let read = read_receipts(&self.store().database, number);
-        Ok(self.store().of_block(number, read)?.map(Arc::new))
+        Ok(self.store().explain_missing(number, read)?.map(Arc::new))
     }
 
-    /// Number of transactions in a block.
+    /// Returns the number of transactions in a block.
     ///
     /// # Errors
-    /// [`StorageError::BlockNotKept`]; the record cannot be read.
+    /// Returns [`StorageError::BlockPruned`] for a pruned block, or another error if the record cannot be read.
     pub fn transaction_count(&self, number: u64) -> Result<Option<u32>, StorageError> {
         if !self.is_visible(number) {
             return Ok(None);
         }
-        let record = self.store().of_block(number, self.store().database.get(Column::Bodies, &block_key(number)))?;
+        let record =
+            self.store().explain_missing(number, self.store().database.get(Column::Bodies, &block_key(number)))?;
         record.map(|record| decode_transaction_count(&record)).transpose()
     }
 
-    /// Where a transaction is.
+    /// Returns the location of the transaction with this hash.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn transaction_location(&self, hash: &B256) -> Result<Option<TransactionLocation>, StorageError> {
         let record = self.store().database.get(Column::TransactionLookup, hash.as_slice())?;
-        let at = record.map(|record| decode_location(&record)).transpose()?;
-        Ok(at.filter(|at| self.is_visible(at.block_number)))
+        let location = record.map(|record| decode_location(&record)).transpose()?;
+        Ok(location.filter(|location| self.is_visible(location.block_number)))
     }
 
-    /// One transaction and its sender; reads the record around it, not the block.
+    /// Returns a transaction and its sender. Only the chunk that contains the transaction is read.
     ///
     /// # Errors
-    /// The record cannot be read.
-    pub fn transaction(&self, at: TransactionLocation) -> Result<Option<(Transaction, Address)>, StorageError> {
-        if let Some(recent) = self.store().recent.get(at.block_number) {
-            let index = usize::try_from(at.index).unwrap_or(usize::MAX);
+    /// Returns an error if the record cannot be read.
+    pub fn transaction(&self, location: TransactionLocation) -> Result<Option<(Transaction, Address)>, StorageError> {
+        if let Some(recent) = self.store().recent.get(location.block_number) {
+            let index = usize::try_from(location.index).unwrap_or(usize::MAX);
             let transaction = recent.block.block.body.transactions.get(index).cloned();
             return Ok(transaction.zip(recent.block.senders.get(index).copied()));
         }
-        if !self.is_visible(at.block_number) {
+        if !self.is_visible(location.block_number) {
             return Ok(None);
         }
-        let (chunk, index) = place(at.index);
-        let key = chunk_key(at.block_number, chunk);
+        let (chunk, index) = chunk_position(location.index);
+        let key = chunk_key(location.block_number, chunk);
         let record = self.store().database.get(Column::Transactions, &key);
-        let Some(record) = self.store().of_block(at.block_number, record)? else { return Ok(None) };
+        let Some(record) = self.store().explain_missing(location.block_number, record)? else { return Ok(None) };
         let entries = ChunkReader::transactions(&record)?;
         if index >= entries.len() {
             return Ok(None);
@@ -140,21 +145,21 @@ impl Storage {
         decode_transaction(entries.entry(index)?).map(Some)
     }
 
-    /// One receipt, the gas used in the block before it, and the number of logs in the block before it.
+    /// Returns a receipt, followed by the gas used and the number of logs emitted by earlier transactions in its block.
     ///
     /// # Errors
-    /// The record cannot be read.
-    pub fn receipt(&self, at: TransactionLocation) -> Result<Option<(Receipt, u64, u64)>, StorageError> {
-        if let Some(recent) = self.store().recent.get(at.block_number) {
-            return Ok(recent.receipt(usize::try_from(at.index).unwrap_or(usize::MAX)));
+    /// Returns an error if the record cannot be read.
+    pub fn receipt(&self, location: TransactionLocation) -> Result<Option<(Receipt, u64, u64)>, StorageError> {
+        if let Some(recent) = self.store().recent.get(location.block_number) {
+            return Ok(recent.receipt(usize::try_from(location.index).unwrap_or(usize::MAX)));
         }
-        if !self.is_visible(at.block_number) {
+        if !self.is_visible(location.block_number) {
             return Ok(None);
         }
-        let (chunk, index) = place(at.index);
-        let key = chunk_key(at.block_number, chunk);
+        let (chunk, index) = chunk_position(location.index);
+        let key = chunk_key(location.block_number, chunk);
         let record = self.store().database.get(Column::Receipts, &key);
-        let Some(record) = self.store().of_block(at.block_number, record)? else { return Ok(None) };
+        let Some(record) = self.store().explain_missing(location.block_number, record)? else { return Ok(None) };
         let (mut gas, mut logs, entries) = ChunkReader::receipts(&record)?;
         if index >= entries.len() {
             return Ok(None);
@@ -167,18 +172,18 @@ impl Storage {
         Ok(Some((decode_receipt(entries.entry(index)?)?, gas, logs)))
     }
 
-    /// A block that is being committed is in the database a moment before it is the head.
+    /// Returns whether the block is at or below the head. A commit writes the block before it advances the head.
     fn is_visible(&self, number: u64) -> bool {
         number <= self.store().tip.read().head.number()
     }
 }
 
-/// Chunk of a transaction, and its place in it.
-const fn place(index: u32) -> (u32, usize) {
+/// Returns the chunk number of a transaction and its index within that chunk.
+const fn chunk_position(index: u32) -> (u32, usize) {
     (index / CHUNK_ENTRIES, (index % CHUNK_ENTRIES) as usize)
 }
 
-/// A block from its records.
+/// Reads a block from the database.
 pub(crate) fn read_block(database: &Database, number: u64) -> Result<Option<RecoveredBlock>, StorageError> {
     let key = block_key(number);
     let Some(header) = database.get(Column::Headers, &key)? else { return Ok(None) };
@@ -199,7 +204,7 @@ pub(crate) fn read_block(database: &Database, number: u64) -> Result<Option<Reco
     Ok(Some(RecoveredBlock { hash, block: Block { header, body }, senders }))
 }
 
-/// A block's receipts from their records.
+/// Reads a block's receipts from the database.
 pub(crate) fn read_receipts(database: &Database, number: u64) -> Result<Option<Vec<Receipt>>, StorageError> {
     let Some(body) = database.get(Column::Bodies, &block_key(number))? else { return Ok(None) };
     let count = decode_transaction_count(&body)?;
@@ -236,5 +241,5 @@ fn for_each_entry(
 }
 
 fn missing(column: Column, number: u64) -> StorageError {
-    StorageError::Damaged { column: column.name(), reason: format!("records of block {number} are missing") }
+    StorageError::Corrupt { column: column.name(), reason: format!("records of block {number} are missing") }
 }

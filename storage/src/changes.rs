@@ -1,48 +1,48 @@
-//! What execution reads from the state and what it hands back.
+//! The interface to execution: state reads and the resulting state changes.
 use crate::StorageError;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use std::collections::BTreeMap;
 
-/// An account as the state trie commits to it.
+/// An account as stored in the state trie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Account {
-    /// Transactions sent, or contracts created.
+    /// The number of transactions sent or contracts created.
     pub nonce: u64,
-    /// Wei.
+    /// The balance, in wei.
     pub balance: U256,
-    /// Keccak-256 of the code; `KECCAK_EMPTY` for none.
+    /// The keccak-256 hash of the code, or `KECCAK_EMPTY` if there is no code.
     pub code_hash: B256,
-    /// Root of the storage trie; `EMPTY_ROOT_HASH` for none.
+    /// The root of the storage trie, or `EMPTY_ROOT_HASH` if the storage is empty.
     pub storage_root: B256,
 }
 
-/// An account as execution knows it: all but the storage root, which storage computes.
+/// An account as seen by execution. It omits the storage root, which this crate computes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AccountState {
-    /// Transactions sent, or contracts created.
+    /// The number of transactions sent or contracts created.
     pub nonce: u64,
-    /// Wei.
+    /// The balance, in wei.
     pub balance: U256,
-    /// Keccak-256 of the code; `KECCAK_EMPTY` for none.
+    /// The keccak-256 hash of the code, or `KECCAK_EMPTY` if there is no code.
     pub code_hash: B256,
 }
 
-/// State at one block. Implemented by [`crate::StateView`]; simulators and tests may have others.
+/// Read access to the state at one block. [`crate::StateView`] is the main implementation.
 pub trait StateReader: Send + Sync {
-    /// The account, `None` if it does not exist (an existing empty account is `Some`).
+    /// Returns the account, or `None` if it does not exist. An existing empty account is `Some`.
     fn account(&self, address: &Address) -> Result<Option<Account>, StorageError>;
-    /// The slot's value, zero if it was never set.
+    /// Returns the value of a storage slot, which is zero if the slot is unset.
     fn storage(&self, address: &Address, slot: &U256) -> Result<U256, StorageError>;
-    /// The code of that hash. A hash that some account names and that is absent is [`StorageError::Damaged`].
+    /// Returns the code with this hash, or [`StorageError::Corrupt`] if it is missing.
     fn code(&self, code_hash: &B256) -> Result<Bytes, StorageError>;
-    /// Bytes that a precompile kept by this hash. A hash that a slot names and whose bytes are absent is
-    /// [`StorageError::MissingContent`].
+    /// Returns the blob that a precompile stored under this hash, or [`StorageError::MissingContent`] if it is missing.
     fn content(&self, hash: &B256) -> Result<Bytes, StorageError>;
-    /// The same for a state in which somebody has made up slots: that bytes are absent says nothing of this one.
-    fn made_up_content(&self, hash: &B256) -> Result<Bytes, StorageError> {
+    /// Like [`Self::content`], for a call with state overrides. An overridden slot can hold any hash, so a missing blob
+    /// is not recorded as data loss.
+    fn content_with_overrides(&self, hash: &B256) -> Result<Bytes, StorageError> {
         self.content(hash)
     }
-    /// Hash of the canonical block of that number.
+    /// Returns the hash of the canonical block with this number.
     fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError>;
 }
 
@@ -59,36 +59,38 @@ impl<T: StateReader + ?Sized> StateReader for &T {
     fn content(&self, hash: &B256) -> Result<Bytes, StorageError> {
         T::content(self, hash)
     }
-    fn made_up_content(&self, hash: &B256) -> Result<Bytes, StorageError> {
-        T::made_up_content(self, hash)
+    fn content_with_overrides(&self, hash: &B256) -> Result<Bytes, StorageError> {
+        T::content_with_overrides(self, hash)
     }
     fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError> {
         T::block_hash(self, number)
     }
 }
 
-/// A slot's value after a block. What it was before, storage reads itself.
+/// The value of a slot after a block. This crate looks up the previous value itself.
 pub type SlotChange = U256;
 
-/// One account's change by a block.
+/// The changes that a block makes to one account.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountChange {
-    /// The account after the block; `None`: it no longer exists.
+    /// The account after the block, or `None` if it no longer exists.
     pub after: Option<AccountState>,
-    /// All earlier storage is gone (self-destruct, re-creation): `storage` holds all that is there now.
+    /// Whether all previous storage was cleared by a self-destruct or re-creation. If so, `storage` is complete.
     pub wiped: bool,
-    /// Slots written, with their new values (zero deletes).
+    /// The new values of the written slots. Zero deletes a slot.
     pub storage: BTreeMap<U256, SlotChange>,
 }
 
-/// What a block changes in the state. Sorted, so that everything computed from it is deterministic.
+/// The state changes of one block. The maps are ordered so that everything computed from them is deterministic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StateChanges {
-    /// Accounts that were touched and differ from the parent state.
+    /// The accounts that differ from the parent state.
     pub accounts: BTreeMap<Address, AccountChange>,
-    /// New code by its hash.
+    /// The new contract code, by hash.
     pub code: BTreeMap<B256, Bytes>,
-    /// What precompiles kept by its keccak-256. Storage takes what a slot of a precompile's account that the block wrote
-    /// names; every slot that is to name content must be written in the block that keeps it.
+    /// The blobs that precompiles stored, by keccak-256 hash.
+    ///
+    /// A blob is persisted only if the same block writes its hash to a slot of a precompile account. Every slot that
+    /// references a blob must be written in a block that also stores the blob.
     pub content: BTreeMap<B256, Bytes>,
 }

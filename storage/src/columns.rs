@@ -1,38 +1,40 @@
-//! The columns (RocksDB column families), what each holds, and how RocksDB keeps it.
+//! The database columns (RocksDB column families) and their RocksDB options.
 use crate::StorageOptions;
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LogLevel, Options};
 
-/// All memtables together: what is not yet in a sorted file. Also bounds idle memory.
+/// The maximum total size of all memtables. It also bounds the memory of an idle node.
 const WRITE_BUFFERS_BYTES_MAX: usize = 64 << 20;
-/// Below this, files would be tiny. RocksDB reserves as much for each write-ahead log.
+/// The minimum total size of all memtables. Smaller buffers would produce tiny files. RocksDB also preallocates this
+/// much for each write-ahead log.
 const WRITE_BUFFERS_BYTES_MIN: usize = 4 << 20;
-/// Memtable of a column that every block writes much to.
+/// The memtable size of a write-heavy column.
 const WRITE_BUFFER_HOT_BYTES: usize = 16 << 20;
-/// Memtable of the others.
+/// The memtable size of the other columns.
 const WRITE_BUFFER_COLD_BYTES: usize = 4 << 20;
-/// Write-ahead log. All of it is read at start-up after a crash, in well under a second.
+/// The maximum size of the write-ahead log. Replaying this much after a crash takes well under a second.
 const WAL_BYTES_MAX: u64 = 96 << 20;
-/// Bytes that RocksDB reserves for a manifest; its own 4 MiB make opening slow where reserving means writing zeros.
+/// The manifest preallocation. RocksDB's default of 4 MiB slows down opening on file systems that preallocate by
+/// writing zeros.
 const MANIFEST_PREALLOCATION_BYTES: usize = 64 << 10;
-/// Flushes and compactions at a time.
+/// The maximum number of concurrent flushes and compactions.
 const BACKGROUND_JOBS: i32 = 2;
-/// Threads that open files at the start. RocksDB makes as many for each column, whether it has files or not.
+/// The number of threads that open files at startup. RocksDB spawns this many per column, even for empty ones.
 const FILE_OPENING_THREADS: i32 = 4;
-/// Written files are handed to the disk in steps, so that no sync of a commit waits for a long compaction.
+/// The interval for incremental syncs of new files, so that a commit's sync never waits for a long compaction.
 const BYTES_PER_SYNC: u64 = 1 << 20;
-/// RocksDB's own text logs that are kept.
+/// The number of RocksDB info logs to retain.
 const LOG_FILES: usize = 3;
-/// Size of each of them.
+/// The maximum size of a RocksDB info log.
 const LOG_FILE_BYTES_MAX: usize = 1 << 20;
-/// A part of an index or a filter: as large as a block of data.
+/// The size of an index or filter partition, which equals the size of a data block.
 const METADATA_BLOCK_BYTES: usize = 4 << 10;
-/// One key in a thousand that is absent is looked for in vain.
+/// The bloom filter size, which trades memory against wasted reads for absent keys.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 
-/// Blocks of all sizes: the cache finds out.
+/// The estimated entry size that makes the cache adapt to the actual block sizes.
 const BLOCK_CHARGE_BYTES_UNKNOWN: usize = 0;
 
-/// One column.
+/// A database column. Each variant is documented as `key -> value`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Column {
     /// block -> hash, total difficulty, header
@@ -47,7 +49,7 @@ pub(crate) enum Column {
     BlockNumbers,
     /// transaction hash -> block and position
     TransactionLookup,
-    /// logged value and block -> nothing
+    /// log address or topic, and block -> empty
     LogIndex,
     /// address -> account
     Accounts,
@@ -55,31 +57,31 @@ pub(crate) enum Column {
     Slots,
     /// code hash -> code
     Code,
-    /// hash -> long value of a precompile
+    /// hash -> blob
     Content,
-    /// hash, address and slot -> a mark: the slot names the content
+    /// hash, address and slot -> flag that the slot references the blob
     ContentRefs,
     /// path -> node
     AccountTrie,
     /// keccak(address) and path -> node
     StorageTrie,
-    /// key of the state and block -> value before that block
+    /// state key and block -> value before that block
     History,
-    /// block -> keys it wrote in `history`
+    /// block -> the keys that it added to `history`
     HistoryIndex,
     /// block -> commit certificate
     Certificates,
-    /// block -> validator set that decides the next block, where it is another one than decided this block
+    /// block -> validator set for the next block, if it differs from this block's set
     ValidatorChanges,
-    /// height and hash -> proof that a validator signed twice
+    /// height and hash -> evidence of an equivocation
     Equivocations,
-    /// block and ordinal -> canonical observation
+    /// block and ordinal -> observation
     Observations,
-    /// subject, source or property, block and ordinal -> nothing
+    /// subject, source or property, block and ordinal -> empty
     ObservationIndex,
     /// contract, event or function, block and log -> mapping
     Bindings,
-    /// markers
+    /// marker name -> marker value
     Meta,
 }
 
@@ -110,7 +112,7 @@ impl Column {
         Self::Meta,
     ];
 
-    /// Name on disk.
+    /// Returns the name of the column family on disk.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Headers => "headers",
@@ -139,7 +141,7 @@ impl Column {
         }
     }
 
-    /// Columns that full blocks write thousands of keys or megabytes to.
+    /// Returns whether a full block writes thousands of keys, or megabytes, to this column.
     const fn is_hot(self) -> bool {
         !matches!(
             self,
@@ -155,7 +157,8 @@ impl Column {
         )
     }
 
-    /// Hashes, addresses and signatures do not compress: what consists of them is left alone, to save the CPU.
+    /// Returns the compression type. Columns that mostly hold hashes, addresses or signatures are incompressible, so
+    /// they skip compression to save CPU time.
     const fn compression(self) -> DBCompressionType {
         match self {
             Self::BlockNumbers
@@ -171,7 +174,7 @@ impl Column {
         }
     }
 
-    /// Columns whose keys are asked for one by one, often in vain.
+    /// Returns whether the column needs a bloom filter because it serves point lookups that often miss.
     const fn has_bloom(self) -> bool {
         !matches!(
             self,
@@ -188,9 +191,9 @@ impl Column {
     pub(crate) fn options(self, cache: &Cache) -> Options {
         let mut blocks = BlockBasedOptions::default();
         blocks.set_block_cache(cache);
-        // Index and filters count against the cache, or memory would grow with the data. They are kept in parts of some
-        // kilobytes: whole, those of a large file are megabytes, which a lookup would read again whenever they have been
-        // driven out, or do not fit into one shard of the cache at all.
+        // Charge indexes and filters to the cache, or memory would grow with the data. They are partitioned because
+        // those of a large file take megabytes. Unpartitioned, they would be reread in full after each eviction, or
+        // might not fit in a cache shard at all.
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_cache_index_and_filter_blocks_with_high_priority(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -209,20 +212,22 @@ impl Column {
     }
 }
 
-/// The cache of blocks that all columns share. Its shards are of 32 MiB at least and it takes no locks; RocksDB's LRU
-/// cache would cut the default size into shards of one megabyte.
+/// Creates the block cache that all columns share.
+///
+/// The HyperClockCache is lock-free and has shards of at least 32 MiB. RocksDB's LRU cache would split the default size
+/// into 1 MiB shards.
 pub(crate) fn block_cache(bytes: usize) -> Cache {
     Cache::new_hyper_clock_cache(bytes, BLOCK_CHARGE_BYTES_UNKNOWN)
 }
 
-/// Options of the whole database.
+/// Returns the database-wide options.
 pub(crate) fn database_options(options: &StorageOptions) -> Options {
     let mut database = Options::default();
     database.create_if_missing(true);
     database.create_missing_column_families(true);
     database.set_max_open_files(options.open_files_max);
     database.set_max_file_opening_threads(FILE_OPENING_THREADS);
-    // One setting bounds memory: a small cache means small write buffers too.
+    // Scale the write buffers with the cache, so that a single setting bounds memory.
     let write_buffers = options.block_cache_bytes.clamp(WRITE_BUFFERS_BYTES_MIN, WRITE_BUFFERS_BYTES_MAX);
     database.set_db_write_buffer_size(write_buffers);
     database.set_max_total_wal_size(WAL_BYTES_MAX);
@@ -230,8 +235,8 @@ pub(crate) fn database_options(options: &StorageOptions) -> Options {
     database.set_manifest_preallocation_size(MANIFEST_PREALLOCATION_BYTES);
     database.set_bytes_per_sync(BYTES_PER_SYNC);
     database.set_paranoid_checks(true);
-    // A log that ends in a torn record is what a power loss leaves. What the log lost beyond that is found by
-    // comparing the head with the witness file.
+    // A torn final record is expected after a power loss. Any further loss is detected by comparing the head with the
+    // durable-head marker.
     database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     database.set_log_level(LogLevel::Warn);
     database.set_keep_log_file_num(LOG_FILES);

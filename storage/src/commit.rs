@@ -1,12 +1,12 @@
-//! Adding blocks.
+//! Commits blocks.
 //!
 //! ```text
-//! commit(N)   wait for room ─► one batch, synced: header, body, receipts, lookups, log index, head marker
-//!             ─► note the witness ─► visible ─► background writer, subscribers
+//! commit(N)   wait for queue capacity ─► one synced batch: header, body, receipts, lookups, log index, head marker
+//!             ─► update the durable-head marker ─► publish the head ─► background writer, subscribers
 //! ```
 use crate::{
     ExecutedBlock, RecoveredBlock, Storage, StorageError, TransactionLocation,
-    backend::Batch,
+    backend::DatabaseBatch,
     codec::{
         block::{encode_body, encode_header, encode_location},
         chunk::{CHUNK_ENTRIES, ChunkWriter, encode_receipt, encode_transaction},
@@ -14,7 +14,7 @@ use crate::{
         meta,
     },
     columns::Column,
-    directory::{Committing, Store},
+    directory::{CommitState, Store},
     log_index,
     overlay::Tip,
     recent::RecentBlock,
@@ -25,61 +25,67 @@ use crossbeam_channel::TrySendError;
 use std::sync::Arc;
 
 impl Storage {
-    /// Makes a decided block durable (one sync) and then visible as the head. Its state is written in the background;
-    /// waits while too many blocks are unwritten. The parent must be the head.
+    /// Makes a decided block durable with one sync, then publishes it as the head.
+    ///
+    /// The block's parent must be the current head. Its state is written in the background, and the call blocks while
+    /// the background writer's queue is full.
     ///
     /// # Errors
-    /// [`StorageError::NotNext`], [`StorageError::Inconsistent`], [`StorageError::StateRoot`],
-    /// [`StorageError::ReplayPending`]: nothing was written. [`StorageError::Database`], [`StorageError::Stopped`]: fatal.
+    /// [`StorageError::NotChildOfHead`], [`StorageError::Inconsistent`], [`StorageError::StateRoot`] and
+    /// [`StorageError::ReplayPending`] are returned before anything is written. [`StorageError::Database`] and
+    /// [`StorageError::Stopped`] are fatal.
     pub fn commit(&self, executed: ExecutedBlock) -> Result<(), StorageError> {
         commit(self.store(), &[(executed, None)], true)
     }
 
-    /// [`Self::commit`] with the certificate of those who decided the block, in the same batch: nobody sees one without the other.
+    /// Like [`Self::commit`], but atomically stores the block's commit certificate as well.
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns the same errors as [`Self::commit`].
     pub fn commit_certified(&self, executed: ExecutedBlock, certificate: &Bytes) -> Result<(), StorageError> {
         commit(self.store(), &[(executed, Some(certificate.clone()))], true)
     }
 
-    /// Like `commit` for bulk import, with a certificate or without: durable at the latest at the next [`Self::sync`].
+    /// Like [`Self::commit`], but without a sync, for bulk imports. The block is durable after the next [`Self::sync`].
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns the same errors as [`Self::commit`].
     pub fn commit_unsynced(&self, executed: ExecutedBlock, certificate: Option<&Bytes>) -> Result<(), StorageError> {
         commit(self.store(), &[(executed, certificate.cloned())], false)
     }
 
-    /// Waits until everything committed is durable and its state is written.
+    /// Waits until all committed blocks are durable and their state has been written.
     ///
     /// # Errors
-    /// [`StorageError::Database`], [`StorageError::Stopped`], [`StorageError::ReadOnly`]
+    /// Returns [`StorageError::Database`], [`StorageError::Stopped`] or [`StorageError::ReadOnly`].
     pub fn sync(&self) -> Result<(), StorageError> {
         let store = self.store();
         let mut committing = store.committing.lock();
         store.queue.wait_until_empty(store)?;
         store.database.sync()?;
         let head = store.tip().head.clone();
-        note(store, &mut committing, head.number(), &head.hash)
+        record_durable_head(store, &mut committing, head.number(), &head.hash)
     }
 
-    /// After a crash the written state may be older than the head block. While this is `Some((first, last))`, the caller
-    /// executes these blocks in order on `view_at(first - 1)` and hands each result to [`Self::replay`].
+    /// Returns the first and last block whose state was lost in a crash, or `None` if the state is at the head.
+    ///
+    /// The caller must execute these blocks in order, starting from `view_at(first - 1)`, and pass each result to
+    /// [`Self::replay`].
     pub fn blocks_to_replay(&self) -> Option<(u64, u64)> {
         self.store().tip().to_replay()
     }
 
-    /// Takes the re-executed state of the next block to replay; its root must be the stored header's.
+    /// Applies the re-executed state of the next block to replay. Its root must match the stored header.
     ///
     /// # Errors
-    /// [`StorageError::NotReplaying`] for another block, [`StorageError::StateRoot`] if execution gives another state
-    /// than it gave before: fatal, as are [`StorageError::Database`] and [`StorageError::Stopped`].
+    /// Returns [`StorageError::NotReplaying`] for any other block, and [`StorageError::StateRoot`] if the state differs
+    /// from the original execution. The latter is fatal, as are [`StorageError::Database`] and
+    /// [`StorageError::Stopped`].
     pub fn replay(&self, executed: ExecutedBlock) -> Result<(), StorageError> {
         let store = self.store();
         let _committing = store.committing.lock();
         if !store.database.is_read_only() {
-            store.queue.wait_for_room(store, 1, 0)?;
+            store.queue.wait_for_capacity(store, 1, 0)?;
         }
         let tip = store.tip();
         let number = executed.block.number();
@@ -104,9 +110,10 @@ impl Tip {
     }
 }
 
-/// Writes blocks with their certificates in one batch. Each after the first must have passed [`check_block`] on its parent.
+/// Writes blocks and their certificates in one batch. Every block but the first must already have passed
+/// [`check_block`] against its parent.
 pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], sync: bool) -> Result<(), StorageError> {
-    let (Some((first, _)), Some(((last, _), others))) = (blocks.first(), blocks.split_last()) else { return Ok(()) };
+    let (Some((first, _)), Some(((last, _), earlier))) = (blocks.first(), blocks.split_last()) else { return Ok(()) };
     let mut committing = store.committing.lock();
     store.database.check_writable("commit")?;
     let tip = store.tip();
@@ -122,12 +129,12 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
     }
     let (number, hash) = (last.block.number(), last.block.hash);
     batch.put(Column::Meta, meta::HEAD, &meta::encode_head(number, &hash))?;
-    let state_bytes = others.iter().map(|(executed, _)| executed.state.bytes()).sum();
-    store.queue.wait_for_room(store, blocks.len(), state_bytes)?;
+    let state_bytes = earlier.iter().map(|(executed, _)| executed.state.bytes()).sum();
+    store.queue.wait_for_capacity(store, blocks.len(), state_bytes)?;
     metrics::counter!("pervade_storage_block_written_bytes").increment(batch.size_bytes() as u64);
     store.database.write(batch, sync)?;
     if sync {
-        note(store, &mut committing, number, &hash)?;
+        record_durable_head(store, &mut committing, number, &hash)?;
     }
     for (executed, _) in blocks {
         publish(store, &mut committing, executed);
@@ -135,8 +142,8 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
     Ok(())
 }
 
-/// Makes a written block the head.
-fn publish(store: &Store, committing: &mut Committing, executed: &ExecutedBlock) {
+/// Publishes a written block as the head.
+fn publish(store: &Store, committing: &mut CommitState, executed: &ExecutedBlock) {
     let number = executed.block.number();
     store.recent.insert(RecentBlock::new(executed));
     store.nodes.insert_update(&executed.state);
@@ -149,16 +156,21 @@ fn publish(store: &Store, committing: &mut Committing, executed: &ExecutedBlock)
     committing.subscribers.retain(|subscriber| match subscriber.try_send(executed.clone()) {
         Ok(()) => true,
         Err(TrySendError::Full(_)) => {
-            tracing::warn!(number, "a subscriber is too far behind and is dropped");
+            tracing::warn!(number, "dropping lagging block subscriber");
             false
         }
         Err(TrySendError::Disconnected(_)) => false,
     });
 }
 
-/// A note that cannot be written is a write that failed: fatal, and told as such.
-pub(crate) fn note(store: &Store, committing: &mut Committing, number: u64, hash: &B256) -> Result<(), StorageError> {
-    committing.notes.note(number, hash).map_err(|error| {
+/// Updates the durable-head marker. A failure is fatal, like any other failed write.
+pub(crate) fn record_durable_head(
+    store: &Store,
+    committing: &mut CommitState,
+    number: u64,
+    hash: &B256,
+) -> Result<(), StorageError> {
+    committing.head_marker.record(number, hash).map_err(|error| {
         let reason = error.to_string();
         store.database.fail(reason.clone());
         StorageError::Stopped { reason }
@@ -173,7 +185,7 @@ pub(crate) fn check_block(executed: &ExecutedBlock, tip: &Tip) -> Result<(), Sto
     let (number, parent) = (block.number(), block.header().parent_hash);
     if Some(number) != tip.head.number().checked_add(1) || parent != tip.head.hash {
         let (head_number, head) = (tip.head.number(), tip.head.hash);
-        return Err(StorageError::NotNext { number, parent, head_number, head });
+        return Err(StorageError::NotChildOfHead { number, parent, head_number, head });
     }
     let transactions = block.block.body.transactions.len();
     if block.senders.len() != transactions || executed.receipts.len() != transactions {
@@ -187,7 +199,7 @@ pub(crate) fn check_block(executed: &ExecutedBlock, tip: &Tip) -> Result<(), Sto
 fn check_state(executed: &ExecutedBlock, tip: &Tip) -> Result<(), StorageError> {
     let (number, state) = (executed.block.number(), &executed.state);
     if state.number != number || state.parent_root != tip.state_root {
-        let reason = format!("its state is that of block {} on {}", state.number, state.parent_root);
+        let reason = format!("its state update is for block {} with parent root {}", state.number, state.parent_root);
         return Err(StorageError::Inconsistent { number, reason });
     }
     let (expected, computed) = (executed.block.header().state_root, state.state_root);
@@ -197,8 +209,8 @@ fn check_state(executed: &ExecutedBlock, tip: &Tip) -> Result<(), StorageError> 
     Ok(())
 }
 
-/// Adds all records of a block but those of its state.
-pub(crate) fn put_block(batch: &mut Batch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
+/// Adds all of a block's records to `batch`, except for its state.
+pub(crate) fn put_block(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
     let block = &*executed.block;
     let number = block.number();
     let key = block_key(number);
@@ -206,7 +218,7 @@ pub(crate) fn put_block(batch: &mut Batch<'_>, executed: &ExecutedBlock) -> Resu
     batch.put(Column::Headers, &key, &header)?;
     batch.put(Column::BlockNumbers, block.hash.as_slice(), &key)?;
     let count = u32::try_from(block.block.body.transactions.len())
-        .map_err(|_| StorageError::Inconsistent { number, reason: "more transactions than 32 bits count".into() })?;
+        .map_err(|_| StorageError::Inconsistent { number, reason: "the transaction count exceeds 32 bits".into() })?;
     batch.put(Column::Bodies, &key, &encode_body(&block.block, count))?;
     put_transactions(batch, block)?;
     put_receipts(batch, executed)?;
@@ -217,7 +229,7 @@ pub(crate) fn put_block(batch: &mut Batch<'_>, executed: &ExecutedBlock) -> Resu
     Ok(())
 }
 
-fn put_transactions(batch: &mut Batch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
+fn put_transactions(batch: &mut DatabaseBatch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
     let transactions = &block.block.body.transactions;
     let chunks = transactions.chunks(CHUNK_ENTRIES as usize).zip(block.senders.chunks(CHUNK_ENTRIES as usize));
     for (chunk, (transactions, senders)) in (0u32..).zip(chunks) {
@@ -230,7 +242,7 @@ fn put_transactions(batch: &mut Batch<'_>, block: &RecoveredBlock) -> Result<(),
     Ok(())
 }
 
-fn put_receipts(batch: &mut Batch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
+fn put_receipts(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
     let (mut gas, mut logs) = (0u64, 0u64);
     for (chunk, receipts) in (0u32..).zip(executed.receipts.chunks(CHUNK_ENTRIES as usize)) {
         let mut writer = ChunkWriter::default();
@@ -247,8 +259,8 @@ fn put_receipts(batch: &mut Batch<'_>, executed: &ExecutedBlock) -> Result<(), S
     Ok(())
 }
 
-/// Sorted, because RocksDB takes sorted keys faster.
-fn put_lookups(batch: &mut Batch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
+/// Adds the transaction lookups in sorted order, which RocksDB inserts faster.
+fn put_lookups(batch: &mut DatabaseBatch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
     let block_number = block.number();
     let mut lookups: Vec<_> = block
         .block

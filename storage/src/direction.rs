@@ -1,29 +1,29 @@
-//! [`Direction`]: an index is a sorted run of keys, and may be walked from either end.
+//! Defines [`Direction`], the order in which an index is scanned.
 
-/// Which way an index is walked.
+/// The order in which an index is scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Direction {
-    /// The oldest first.
+    /// Oldest first.
     #[default]
     Forward,
-    /// The newest first.
+    /// Newest first.
     Backward,
 }
 
 impl Direction {
-    /// Whether `at` lies before `place` on the way.
-    pub(crate) fn is_before<T: Ord>(self, at: &T, place: &T) -> bool {
+    /// Returns whether `position` precedes `other` in this direction.
+    pub(crate) fn is_before<T: Ord>(self, position: &T, other: &T) -> bool {
         match self {
-            Self::Forward => at < place,
-            Self::Backward => at > place,
+            Self::Forward => position < other,
+            Self::Backward => position > other,
         }
     }
 
-    /// What comes first on the way.
-    pub(crate) fn first<T: Ord>(self, places: impl Iterator<Item = T>) -> Option<T> {
+    /// Returns the position that comes first in this direction.
+    pub(crate) fn first<T: Ord>(self, positions: impl Iterator<Item = T>) -> Option<T> {
         match self {
-            Self::Forward => places.min(),
-            Self::Backward => places.max(),
+            Self::Forward => positions.min(),
+            Self::Backward => positions.max(),
         }
     }
 }

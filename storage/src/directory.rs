@@ -1,16 +1,16 @@
-//! [`Store`]: what the handle, the views and the background writer of one data directory share.
+//! Defines [`Store`], the state that the handle, views and background writer of one data directory share.
 use crate::{
     ExecutedBlock, StorageError, StorageOptions,
     backend::Database,
-    bell::Bell,
+    block_watch::BlockNumberWatch,
     codec::{block::decode_header_prefix, key::block_key},
     columns::Column,
+    durable_head::DurableHeadMarker,
     node_cache::NodeCache,
     observations::ObservationsState,
     overlay::Tip,
     recent::RecentBlocks,
-    witness::HeadNotes,
-    writer::Queue,
+    writer::WriteQueue,
 };
 use alloy_primitives::{B256, Bytes};
 use crossbeam_channel::Sender;
@@ -24,60 +24,60 @@ use std::{
     },
 };
 
-/// Contracts whose code stays in memory. At EIP-170's 24 KiB each, 6 MiB at most on chains that have it.
+/// The maximum number of contracts in the code cache. At the EIP-170 limit of 24 KiB each, they take up to 6 MiB.
 const CODES_CACHED_MAX: u32 = 256;
 
 pub(crate) struct Store {
     pub(crate) dir: PathBuf,
     pub(crate) options: StorageOptions,
     pub(crate) genesis_hash: B256,
-    /// Headers name the set that decides the next block.
+    /// Whether headers commit to the validator set for the next block.
     pub(crate) has_validators: bool,
-    /// First block after the genesis that is kept whole; 0: all are. Raised before others are deleted.
+    /// The first fully retained block after genesis, or 0 if all are retained. It is raised before blocks are deleted.
     pub(crate) first_block: AtomicU64,
     pub(crate) database: Database,
-    /// Replaced whole; see [`Tip`].
+    /// The current [`Tip`], which is replaced atomically.
     pub(crate) tip: RwLock<Arc<Tip>>,
     pub(crate) recent: RecentBlocks,
-    pub(crate) queue: Queue,
-    /// Held while blocks are added or taken back.
-    pub(crate) committing: Mutex<Committing>,
-    /// The block whose state the background writer is writing or has written last: raised before it writes.
+    pub(crate) queue: WriteQueue,
+    /// The lock that is held while blocks are committed or unwound.
+    pub(crate) committing: Mutex<CommitState>,
+    /// The latest block whose state the background writer has started to write. It is raised before the write.
     pub(crate) writing_to: AtomicU64,
-    /// First block whose state can be read: raised before its history is deleted.
+    /// The first block whose state can be read. It is raised before history is deleted.
     pub(crate) first_state: AtomicU64,
-    /// The first state that somebody reads at length, and that stays until he is done; `u64::MAX`: nobody does.
+    /// The first state that a long-running reader has pinned against pruning, or `u64::MAX` if there is none.
     pub(crate) held_state: AtomicU64,
-    /// The first block that must stay for others, however old it is; `u64::MAX`: there is none.
+    /// The first block that is pinned against pruning for peers, or `u64::MAX` if there is none.
     pub(crate) held_block: AtomicU64,
-    /// Odd while blocks are taken back.
+    /// A sequence lock that is odd while an unwind is in progress.
     pub(crate) unwinds: AtomicU64,
     pub(crate) codes: Mutex<LruMap<B256, Bytes, ByLength>>,
     pub(crate) nodes: NodeCache,
-    /// Number of the head, for those that wait for blocks.
-    pub(crate) heads: Bell,
+    /// The head's number, for threads that wait for new blocks.
+    pub(crate) heads: BlockNumberWatch,
     pub(crate) observations: ObservationsState,
 }
 
-/// What only one thread at a time may touch.
-pub(crate) struct Committing {
+/// The state that is guarded by the commit lock.
+pub(crate) struct CommitState {
     pub(crate) subscribers: Vec<Sender<ExecutedBlock>>,
-    pub(crate) notes: HeadNotes,
+    pub(crate) head_marker: DurableHeadMarker,
 }
 
-/// What a directory is opened with.
+/// The markers that are read when a directory is opened.
 pub(crate) struct Markers {
     pub(crate) genesis_hash: B256,
     pub(crate) has_validators: bool,
-    /// Block whose state is written.
+    /// The latest block whose state is written.
     pub(crate) state: u64,
     pub(crate) first_state: u64,
-    /// See [`crate::codec::meta`]; 0 if absent.
+    /// See [`crate::codec::meta`]. The value is 0 if the marker is absent.
     pub(crate) first_block: u64,
     /// See [`crate::codec::meta`].
     pub(crate) observed: Option<u64>,
     /// See [`crate::codec::meta`].
-    pub(crate) first_observed: Option<u64>,
+    pub(crate) first_indexed_block: Option<u64>,
 }
 
 impl Store {
@@ -87,12 +87,12 @@ impl Store {
         database: Database,
         markers: Markers,
         tip: Tip,
-        notes: HeadNotes,
+        head_marker: DurableHeadMarker,
     ) -> Self {
         Self {
             nodes: NodeCache::new(options.node_cache_bytes),
-            heads: Bell::new(tip.head.number()),
-            observations: ObservationsState::new(markers.observed, markers.first_observed),
+            heads: BlockNumberWatch::new(tip.head.number()),
+            observations: ObservationsState::new(markers.observed, markers.first_indexed_block),
             dir,
             options,
             genesis_hash: markers.genesis_hash,
@@ -101,8 +101,8 @@ impl Store {
             database,
             tip: RwLock::new(Arc::new(tip)),
             recent: RecentBlocks::default(),
-            queue: Queue::default(),
-            committing: Mutex::new(Committing { subscribers: Vec::new(), notes }),
+            queue: WriteQueue::default(),
+            committing: Mutex::new(CommitState { subscribers: Vec::new(), head_marker }),
             writing_to: AtomicU64::new(markers.state),
             first_state: AtomicU64::new(markers.first_state),
             held_state: AtomicU64::new(u64::MAX),
@@ -116,8 +116,8 @@ impl Store {
         self.tip.read().clone()
     }
 
-    /// The state of `number` is still there.
-    pub(crate) fn check_kept(&self, number: u64) -> Result<(), StorageError> {
+    /// Checks that the state of block `number` has not been pruned.
+    pub(crate) fn check_state_retained(&self, number: u64) -> Result<(), StorageError> {
         let first = self.first_state.load(Ordering::SeqCst);
         if number >= first {
             return Ok(());
@@ -129,14 +129,15 @@ impl Store {
         self.first_block.load(Ordering::SeqCst)
     }
 
-    /// The block is kept whole, or is above the head.
+    /// Checks that block `number` has not been pruned. Blocks above the head pass.
     pub(crate) fn check_has_block(&self, number: u64) -> Result<(), StorageError> {
         let first = self.first_block();
-        if number == 0 || number >= first { Ok(()) } else { Err(StorageError::BlockNotKept { number, first }) }
+        if number == 0 || number >= first { Ok(()) } else { Err(StorageError::BlockPruned { number, first }) }
     }
 
-    /// What was read of a block; why, if it is missing. Looked at afterwards: the block may go meanwhile.
-    pub(crate) fn of_block<T>(
+    /// Replaces an empty or failed read of a block with a pruning error if the block has been pruned. The check follows
+    /// the read because pruning can run concurrently.
+    pub(crate) fn explain_missing<T>(
         &self,
         number: u64,
         read: Result<Option<T>, StorageError>,
@@ -162,9 +163,9 @@ impl Store {
             return Ok(code.clone());
         }
         let record = self.database.get(Column::Code, code_hash.as_slice())?;
-        let record = record.ok_or_else(|| StorageError::Damaged {
+        let record = record.ok_or_else(|| StorageError::Corrupt {
             column: Column::Code.name(),
-            reason: format!("no code of hash {code_hash}"),
+            reason: format!("missing code with hash {code_hash}"),
         })?;
         let code = Bytes::copy_from_slice(&record);
         self.codes.lock().insert(*code_hash, code.clone());

@@ -1,39 +1,39 @@
-//! Errors of this crate.
+//! The error type of this crate.
 use alloy_primitives::B256;
 use std::path::PathBuf;
 
-/// Why storage cannot answer. [`StorageError::is_fatal`] tells which ones must stop the node.
+/// A storage error. [`StorageError::is_fatal`] identifies the errors that must stop the node.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// RocksDB failed: a read, a write or a sync.
-    #[error("database: {operation}: {source}{}", what_to_do(source))]
+    /// A RocksDB read, write or sync failed.
+    #[error("database: {operation}: {source}{}", recovery_hint(source))]
     Database {
-        /// What was being done.
+        /// The operation that failed.
         operation: &'static str,
-        /// RocksDB's own message.
+        /// The underlying RocksDB error.
         source: rocksdb::Error,
     },
-    /// A stored record does not decode, or two records contradict each other.
-    #[error("damaged data in {column}: {reason}")]
-    Damaged {
-        /// Column (RocksDB column family) or file.
+    /// A stored record cannot be decoded, or two records are inconsistent.
+    #[error("corrupt data in {column}: {reason}")]
+    Corrupt {
+        /// The affected column (RocksDB column family) or file.
         column: &'static str,
-        /// What is wrong with which record.
+        /// The affected record and the problem with it.
         reason: String,
     },
-    /// A slot names content that is not there.
+    /// A slot references a blob that is not in the database.
     #[error(
-        "the state of block {number} names content {hash}, which is missing; \
-         start the node again with peers to fetch it from, or restore the data directory"
+        "the state of block {number} references blob {hash}, which is missing; restart the node with peers that \
+         can serve it, or restore the data directory"
     )]
     MissingContent {
-        /// Keccak-256 of the bytes.
+        /// The keccak-256 hash of the blob.
         hash: B256,
-        /// The block.
+        /// The block whose state was read.
         number: u64,
     },
-    /// An earlier write or sync failed. Nothing is accepted any more.
-    #[error("storage has stopped: {reason}; restart the node when the cause is removed")]
+    /// An earlier write or sync failed, so all further writes are rejected.
+    #[error("storage has stopped: {reason}; fix the cause and restart the node")]
     Stopped {
         /// The first failure.
         reason: String,
@@ -41,189 +41,189 @@ pub enum StorageError {
     /// The data directory cannot be created, read or written.
     #[error("data directory {path}: {source}")]
     Directory {
-        /// The directory or file.
+        /// The path of the directory or file.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Another process has it open.
+    /// Another process has locked the data directory.
     #[error("data directory {path} is in use by another process; stop it, or choose another directory")]
     DataDirectoryInUse {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
     },
-    /// Opened for reading only, but there is no database.
-    #[error("data directory {path} holds no database; create it by starting a node or by an import")]
+    /// The directory was opened read-only but contains no database.
+    #[error("data directory {path} holds no database; start a node or import a chain to create one")]
     NoDatabase {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
     },
-    /// The directory is of another chain.
+    /// The directory belongs to a different chain.
     #[error(
         "data directory {path} belongs to the chain with genesis {found}, not {expected}; \
          choose another directory or the right genesis file"
     )]
     WrongChain {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
-        /// Genesis hash of the given chain.
+        /// The genesis hash of the configured chain.
         expected: B256,
-        /// Genesis hash in the directory.
+        /// The genesis hash stored in the directory.
         found: B256,
     },
-    /// The directory was written by a later version.
-    #[error("data directory {path} has format {found}, this version reads up to {supported}; use a newer pervade")]
+    /// The directory was written by a newer version.
+    #[error("data directory {path} has format {found}, but this version supports up to {supported}; upgrade pervade")]
     NewerFormat {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
-        /// Format in the directory.
+        /// The format version of the directory.
         found: u32,
-        /// Newest format that this version reads.
+        /// The newest format version that this version supports.
         supported: u32,
     },
-    /// Opened for reading only, but an older version wrote it.
+    /// The directory was opened read-only but needs a format upgrade.
     #[error(
-        "data directory {path} has format {found}, this version reads {supported}; \
-         start a node on it once, which brings it up to date"
+        "data directory {path} has format {found}, but this version requires {supported}; start a node on it \
+         once to upgrade it"
     )]
     OlderFormat {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
-        /// Format in the directory.
+        /// The format version of the directory.
         found: u32,
-        /// Format that this version reads.
+        /// The format version that this version requires.
         supported: u32,
     },
-    /// The genesis header commits to another state than the genesis accounts make.
-    #[error("genesis: stateRoot is {expected}, but the accounts in alloc give {computed}")]
+    /// The state root in the genesis header does not match the genesis accounts.
+    #[error("genesis: stateRoot is {expected}, but the root of the accounts in alloc is {computed}")]
     GenesisState {
-        /// The header's root.
+        /// The root in the header.
         expected: B256,
-        /// The root of the accounts.
+        /// The root computed from the accounts.
         computed: B256,
     },
     /// The state of this block is outside the history window.
     #[error("state of block {number} is pruned: this node keeps blocks {first} to {last}")]
     Pruned {
-        /// Asked for.
+        /// The requested block.
         number: u64,
-        /// First block whose state is kept.
+        /// The first block whose state is retained.
         first: u64,
-        /// Head.
+        /// The head block.
         last: u64,
     },
-    /// The directory lets old blocks go, or began with a snapshot.
-    #[error("block {number} is not kept, only those from {first} on: ask a node that has the whole chain")]
-    BlockNotKept {
-        /// Asked for.
+    /// The block was pruned, or precedes the snapshot from which the directory was restored.
+    #[error("block {number} is pruned: this node keeps blocks from {first}; query a node that has the full chain")]
+    BlockPruned {
+        /// The requested block.
         number: u64,
-        /// First block after the genesis that is there.
+        /// The first retained block after genesis.
         first: u64,
     },
-    /// A piece of a snapshot is not what the state root commits to, or is missing.
-    #[error("the state is not proved: {reason}")]
-    Unproved {
-        /// What does not hold.
+    /// A part of a snapshot is missing or does not match the state root.
+    #[error("state verification failed: {reason}")]
+    InvalidSnapshot {
+        /// The check that failed.
         reason: String,
     },
-    /// A snapshot is to be restored where there is a chain.
-    #[error("{path} holds a chain already: name another data directory, or remove this folder first")]
+    /// A snapshot cannot be restored because the directory already contains a chain.
+    #[error("{path} already contains a chain; choose another data directory, or remove this one first")]
     NotEmpty {
-        /// The folder of the database.
+        /// The database directory.
         path: PathBuf,
     },
-    /// Restoring a snapshot was interrupted.
+    /// A snapshot restore was interrupted.
     #[error(
-        "{path} holds a part of a snapshot only: run the same import again, which goes on where it stopped; start the node with \
-         --syncmode snap, which fetches the rest from peers; or remove this folder"
+        "{path} contains an incomplete snapshot; rerun the same import to resume it, start the node with \
+         --syncmode snap to fetch the rest from peers, or remove this directory"
     )]
     UnfinishedSnapshot {
-        /// The folder of the database.
+        /// The database directory.
         path: PathBuf,
     },
-    /// No such block.
+    /// The block does not exist.
     #[error("unknown block {number}")]
     UnknownBlock {
-        /// Asked for.
+        /// The requested block.
         number: u64,
     },
-    /// A block to commit does not follow the head.
+    /// The block to commit is not a child of the head.
     #[error("block {number} with parent {parent} does not follow the head, block {head_number} {head}")]
-    NotNext {
-        /// Its number.
+    NotChildOfHead {
+        /// The block's number.
         number: u64,
-        /// Its parent.
+        /// The block's parent hash.
         parent: B256,
-        /// Number of the head.
+        /// The head's number.
         head_number: u64,
-        /// Hash of the head.
+        /// The head's hash.
         head: B256,
     },
-    /// A block to commit is not whole.
+    /// The parts of a block are inconsistent with each other or with the stored chain.
     #[error("block {number}: {reason}")]
     Inconsistent {
-        /// Its number.
+        /// The block's number.
         number: u64,
-        /// Which parts contradict each other.
+        /// A description of the inconsistency.
         reason: String,
     },
-    /// The state of a block is not the one its header commits to.
-    #[error("block {number}: stateRoot is {expected}, but the state gives {computed}")]
+    /// The state of a block does not match the state root in its header.
+    #[error("block {number}: stateRoot is {expected}, but the computed root is {computed}")]
     StateRoot {
-        /// Its number.
+        /// The block's number.
         number: u64,
-        /// The header's root.
+        /// The root in the header.
         expected: B256,
-        /// The root of the state.
+        /// The root computed from the state.
         computed: B256,
     },
-    /// Blocks are waiting to be executed again after a crash.
+    /// Blocks must be re-executed after a crash before this operation is possible.
     #[error("blocks {first} to {last} must be replayed first")]
     ReplayPending {
-        /// First block to replay.
+        /// The first block to replay.
         first: u64,
-        /// Last block to replay.
+        /// The last block to replay.
         last: u64,
     },
-    /// No block, or another one, is to be replayed.
+    /// The block is not the next one to replay, or no replay is pending.
     #[error("block {number} is not the next to replay")]
     NotReplaying {
-        /// Given.
+        /// The number of the given block.
         number: u64,
     },
-    /// Opened for reading only.
-    #[error("{operation}: the data directory is open for reading only")]
+    /// A write was attempted on a read-only directory.
+    #[error("{operation}: the data directory is open read-only")]
     ReadOnly {
-        /// What was asked.
+        /// The attempted operation.
         operation: &'static str,
     },
 }
 
-/// RocksDB names the damaged file in some of its messages only.
-fn what_to_do(error: &rocksdb::Error) -> &'static str {
+/// Returns the recovery advice for a RocksDB error. RocksDB does not always name the corrupt file itself.
+fn recovery_hint(error: &rocksdb::Error) -> &'static str {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => {
-            "; a file of the database is damaged: stop the node, restore the data directory from a backup, or move its folder \
-             \"db\" (and nothing else) away and let the node fetch the chain again"
+            "; a database file is corrupt: stop the node, then restore the data directory from a backup, or \
+             move only its \"db\" subdirectory away so that the node syncs the chain again"
         }
         _ => "",
     }
 }
 
 impl StorageError {
-    /// The data directory or the disk under it can no longer be trusted: stop the node.
+    /// Returns whether the data directory or its disk can no longer be trusted, in which case the node must stop.
     pub const fn is_fatal(&self) -> bool {
         matches!(
             self,
             Self::Database { .. }
-                | Self::Damaged { .. }
+                | Self::Corrupt { .. }
                 | Self::MissingContent { .. }
                 | Self::Stopped { .. }
                 | Self::StateRoot { .. }
         )
     }
 
-    /// For `map_err`: a RocksDB error with what was being done.
+    /// Returns a `map_err` closure that wraps a RocksDB error with the failed operation.
     pub(crate) fn database(operation: &'static str) -> impl Fn(rocksdb::Error) -> Self {
         move |source| Self::Database { operation, source }
     }

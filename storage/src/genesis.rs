@@ -1,10 +1,10 @@
-//! Writing the genesis state into a new directory.
+//! Writes the genesis state to a new directory.
 //!
-//! Accounts are taken in the order of their hashes, some tens of thousands at a time, so that memory stays small however
-//! many there are. The marker `genesis` is written last, with a sync: a directory without it is not finished.
+//! Accounts are written in batches, ordered by hashed address, to bound memory use. The `genesis` marker is written
+//! last and synced, so a directory without it is incomplete.
 use crate::{
     Account, Block, ExecutedBlock, RecoveredBlock, StateUpdate, StorageError,
-    backend::{Batch, Database},
+    backend::{Database, DatabaseBatch},
     codec::{
         FORMAT_VERSION,
         account::{account_leaf, encode_account, encode_slot, slot_leaf},
@@ -22,9 +22,9 @@ use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
 use pervade_chainspec::ChainSpec;
 use std::sync::Arc;
 
-/// Accounts of one batch.
+/// The maximum number of accounts per batch.
 const ACCOUNTS_PER_BATCH: usize = 32_768;
-/// Slots of one batch.
+/// The maximum number of slots per batch.
 const SLOTS_PER_BATCH: usize = 65_536;
 
 pub(crate) fn write(database: &Database, spec: &ChainSpec) -> Result<(), StorageError> {
@@ -47,7 +47,7 @@ pub(crate) fn write(database: &Database, spec: &ChainSpec) -> Result<(), Storage
     database.write(batch, true)
 }
 
-/// Block 0, without its state.
+/// Returns the genesis block without its state.
 pub(crate) fn block(spec: &ChainSpec) -> ExecutedBlock {
     let (header, hash) = (spec.genesis_header(), spec.genesis_hash());
     let withdrawals = header.withdrawals_root.map(|_| Withdrawals::default());
@@ -61,7 +61,7 @@ pub(crate) fn block(spec: &ChainSpec) -> ExecutedBlock {
     }
 }
 
-/// Writes all accounts with their storage and code; answers the state root.
+/// Writes all accounts with their storage and code, and returns the state root.
 fn write_accounts(database: &Database, spec: &ChainSpec) -> Result<B256, StorageError> {
     let alloc = &spec.genesis().alloc;
     let mut by_hash: Vec<_> = alloc.iter().map(|(address, account)| (keccak256(address), address, account)).collect();
@@ -111,10 +111,10 @@ fn write_slots(
     Ok(root)
 }
 
-/// Adds leaves to a trie, and writes its nodes with `batch`.
+/// Adds leaves to a trie, writes the changed nodes together with `batch`, and returns the new root.
 fn write_nodes(
     database: &Database,
-    mut batch: Batch<'_>,
+    mut batch: DatabaseBatch<'_>,
     owner: Option<&B256>,
     root: B256,
     leaves: &[(B256, Option<Vec<u8>>)],
@@ -128,7 +128,7 @@ fn write_nodes(
     Ok(root)
 }
 
-/// The nodes in the database, as they are.
+/// A [`NodeReader`] that reads directly from the database, bypassing layers, history and cache.
 pub(crate) struct StoredNodes<'a>(pub(crate) &'a Database);
 
 impl NodeReader for StoredNodes<'_> {

@@ -1,16 +1,18 @@
-//! Reverse diffs: what a key of the state was before each block that changed it.
+//! State history, stored as reverse diffs: the value of each key before each block that changed it.
 //!
 //! ```text
-//! history        key ++ be8 block -> the record before that block; empty: there was none
-//! history_index  be8 block        -> the keys that the block changed, one after the other
+//! history        key ++ be8 block -> the record before that block; empty if it did not exist
+//! history_index  be8 block        -> the concatenated keys that the block changed
 //! ```
-//! A key is a [`StateKey`] with its kind; kind and path length tell where it ends.
 //!
-//! The value as of block N is the record at the first (key, block > N), and the current one if there is none. Whoever
-//! reads the current record *first* needs no snapshot: if a block after N was written in between, its entry is there.
+//! A key is a [`StateKey`] with its kind byte. The kind and the path length determine its length.
+//!
+//! The value as of block N is the first history entry (key, block > N), or the current record if there is no such
+//! entry. A reader that reads the current record *first* needs no database snapshot: if a later block is written in
+//! between, the reader finds that block's history entry.
 use crate::{
     StateUpdate, StorageError,
-    backend::{Batch, Database, Purpose},
+    backend::{Database, DatabaseBatch, ReadPattern},
     codec::{
         account::{encode_account, encode_slot},
         key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, StateKey, block_key},
@@ -22,35 +24,35 @@ use crate::{
 use alloy_primitives::U256;
 use std::{collections::BTreeSet, sync::Arc};
 
-/// What history says about a key as of some block.
+/// The result of looking up a key in the history.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Past {
-    /// No later block changed it: the current record holds.
+pub(crate) enum HistoricalValue {
+    /// No later block changed the key, so the current record applies.
     Current,
-    /// This was the record.
+    /// The key had this record.
     Record(Vec<u8>),
-    /// There was no record.
+    /// The key had no record.
     Absent,
 }
 
-/// The record of `key` (with its kind) as of block `number`.
-pub(crate) fn past(database: &Database, key: &[u8], number: u64) -> Result<Past, StorageError> {
-    let Some(next) = number.checked_add(1) else { return Ok(Past::Current) };
-    let mut records = database.records(Column::History, key, Purpose::Lookup)?;
+/// Looks up `key`, including its kind byte, as of block `number`.
+pub(crate) fn value_as_of(database: &Database, key: &[u8], number: u64) -> Result<HistoricalValue, StorageError> {
+    let Some(next) = number.checked_add(1) else { return Ok(HistoricalValue::Current) };
+    let mut records = database.records(Column::History, key, ReadPattern::Lookup)?;
     records.seek(history_key(key, next));
-    let past = match records.item() {
-        None => Past::Current,
-        Some((found, _)) if !found.starts_with(key) => Past::Current,
-        Some((_, [])) => Past::Absent,
-        Some((_, record)) => Past::Record(record.to_vec()),
+    let value = match records.item() {
+        None => HistoricalValue::Current,
+        Some((found, _)) if !found.starts_with(key) => HistoricalValue::Current,
+        Some((_, [])) => HistoricalValue::Absent,
+        Some((_, record)) => HistoricalValue::Record(record.to_vec()),
     };
     records.status().map_err(StorageError::database("read history"))?;
-    Ok(past)
+    Ok(value)
 }
 
-/// Adds the state updates of successive blocks to `batch`: the history of each, the records as the last one leaves them,
-/// the marker.
-pub(crate) fn write_updates(batch: &mut Batch<'_>, group: &[Arc<StateUpdate>]) -> Result<(), StorageError> {
+/// Adds the state updates of consecutive blocks to `batch`: each block's history, the final value of each key, and the
+/// `state` marker.
+pub(crate) fn write_updates(batch: &mut DatabaseBatch<'_>, group: &[Arc<StateUpdate>]) -> Result<(), StorageError> {
     let mut rest = group;
     while let Some((update, later)) = rest.split_first() {
         let index = UpdateWriter { batch, number: update.number, later, index: Vec::new() }.write(update)?;
@@ -70,15 +72,15 @@ pub(crate) fn write_updates(batch: &mut Batch<'_>, group: &[Arc<StateUpdate>]) -
 }
 
 struct UpdateWriter<'a, 'b> {
-    batch: &'a mut Batch<'b>,
+    batch: &'a mut DatabaseBatch<'b>,
     number: u64,
-    /// Updates in the same batch that come after this one.
+    /// The later updates in the same batch.
     later: &'a [Arc<StateUpdate>],
     index: Vec<u8>,
 }
 
 impl UpdateWriter<'_, '_> {
-    /// Answers the record of `history_index`.
+    /// Writes the update and returns its `history_index` record.
     fn write(mut self, update: &StateUpdate) -> Result<Vec<u8>, StorageError> {
         for diff in &update.accounts {
             let [before, after] = [&diff.before, &diff.after].map(|account| account.as_ref().map(encode_account));
@@ -101,7 +103,7 @@ impl UpdateWriter<'_, '_> {
             }
         }
         for (reference, after) in &update.content.refs {
-            let [before, after] = [!after, *after].map(|is_there| is_there.then_some(REFERENCE));
+            let [before, after] = [!after, *after].map(|exists| exists.then_some(REFERENCE));
             self.change(reference.state_key(), before.as_ref(), after.as_ref())?;
         }
         Ok(self.index)
@@ -123,24 +125,28 @@ impl UpdateWriter<'_, '_> {
     }
 }
 
-/// Adds to `batch` what takes the state back from block `number` to its parent.
-pub(crate) fn revert_block(database: &Database, batch: &mut Batch<'_>, number: u64) -> Result<(), StorageError> {
+/// Adds to `batch` the writes that revert the state from block `number` to its parent.
+pub(crate) fn revert_block(
+    database: &Database,
+    batch: &mut DatabaseBatch<'_>,
+    number: u64,
+) -> Result<(), StorageError> {
     if let Some(index) = database.get(Column::HistoryIndex, &block_key(number))? {
-        let (mut hashes, mut begun, mut named_again) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut hashes, mut created, mut restored) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for_each_key(&index, |key| {
             let history_key = history_key(key, number);
             let Some(before) = database.get(Column::History, &history_key)? else {
-                let reason = format!("block {number} lacks an entry that its index names");
-                return Err(StorageError::Damaged { column: Column::History.name(), reason });
+                let reason = format!("an entry listed in the history index of block {number} is missing");
+                return Err(StorageError::Corrupt { column: Column::History.name(), reason });
             };
             let record = if before.is_empty() { None } else { Some(&*before) };
-            match content::hash_of(key) {
+            match content::reference_hash(key) {
                 Some(hash) if record.is_none() => {
                     hashes.insert(hash);
-                    begun.insert(key[1..].to_vec());
+                    created.insert(key[1..].to_vec());
                 }
                 Some(hash) => {
-                    named_again.insert(hash);
+                    restored.insert(hash);
                 }
                 None => {}
             }
@@ -148,33 +154,33 @@ pub(crate) fn revert_block(database: &Database, batch: &mut Batch<'_>, number: u
             batch.delete(Column::History, &history_key)
         })?;
         batch.delete(Column::HistoryIndex, &block_key(number))?;
-        // A reference that the block ended is back with this batch, which the database does not show yet.
-        hashes.retain(|hash| !named_again.contains(hash));
-        content::free_after_revert(database, batch, &hashes, number, &begun)?;
+        // This batch restores the references that the block removed, but the database does not show them yet.
+        hashes.retain(|hash| !restored.contains(hash));
+        content::free_after_revert(database, batch, &hashes, number, &created)?;
     }
     batch.put(Column::Meta, meta::STATE, &block_key(number.saturating_sub(1)))
 }
 
-/// What a turn of [`prune`] did.
-pub(crate) struct Pruned {
-    /// Block to go on with.
+/// The result of one call to [`prune`].
+pub(crate) struct PruneProgress {
+    /// The block at which pruning resumes.
     pub(crate) next: u64,
-    /// Content that no state names any more.
+    /// The blobs that were deleted because no state references them any more.
     pub(crate) freed: FreedContent,
 }
 
-/// Adds to `batch` the deletion of the history of blocks in `from..=last`, of `blocks_max` of them at most, and of the
-/// content that only states before named. What the batch keeps anew must be added after this.
+/// Adds to `batch` the deletion of the history of up to `blocks_max` blocks in `from..=last`, and of the blobs that
+/// only that history references. New blobs must be added to the batch after this call.
 pub(crate) fn prune(
     database: &Database,
-    batch: &mut Batch<'_>,
+    batch: &mut DatabaseBatch<'_>,
     from: u64,
     last: u64,
     blocks_max: usize,
-) -> Result<Pruned, StorageError> {
+) -> Result<PruneProgress, StorageError> {
     let mut pruned = 0usize;
     let mut freed = FreedContent::default();
-    let mut records = database.records(Column::HistoryIndex, &[], Purpose::Scan)?;
+    let mut records = database.records(Column::HistoryIndex, &[], ReadPattern::Scan)?;
     records.seek(block_key(from));
     while let Some((key, index)) = records.item() {
         let number = meta::decode_u64(key)?;
@@ -182,11 +188,11 @@ pub(crate) fn prune(
             break;
         }
         if pruned == blocks_max {
-            return Ok(Pruned { next: number, freed });
+            return Ok(PruneProgress { next: number, freed });
         }
         let mut hashes = BTreeSet::new();
         for_each_key(index, |key| {
-            hashes.extend(content::hash_of(key));
+            hashes.extend(content::reference_hash(key));
             batch.delete(Column::History, &history_key(key, number))
         })?;
         freed.add(content::free_after_pruning(database, batch, &hashes, number)?);
@@ -195,10 +201,10 @@ pub(crate) fn prune(
         records.next();
     }
     records.status().map_err(StorageError::database("read history index"))?;
-    Ok(Pruned { next: last.saturating_add(1).max(from), freed })
+    Ok(PruneProgress { next: last.saturating_add(1).max(from), freed })
 }
 
-/// Keys (with kind) that blocks after `number` changed and that begin with `prefix`.
+/// Calls `each` with the keys, including kind bytes, that start with `prefix` and changed after block `number`.
 pub(crate) fn keys_changed_since(
     database: &Database,
     prefix: &[u8],
@@ -228,11 +234,11 @@ fn column_of(key: &[u8]) -> Result<Column, StorageError> {
         Some(&KIND_ACCOUNT_NODE) => Ok(Column::AccountTrie),
         Some(&KIND_STORAGE_NODE) => Ok(Column::StorageTrie),
         Some(&KIND_CONTENT_REF) => Ok(Column::ContentRefs),
-        _ => Err(damaged_index()),
+        _ => Err(corrupt_index()),
     }
 }
 
-/// Takes a record of `history_index` apart.
+/// Calls `each` with every key in a `history_index` record.
 fn for_each_key(mut index: &[u8], mut each: impl FnMut(&[u8]) -> Result<(), StorageError>) -> Result<(), StorageError> {
     while let Some(kind) = index.first() {
         let path_length = |at: usize| {
@@ -247,15 +253,15 @@ fn for_each_key(mut index: &[u8], mut each: impl FnMut(&[u8]) -> Result<(), Stor
             KIND_CONTENT_REF => Some(1 + 32 + 20 + 32),
             _ => None,
         };
-        let (key, rest) = length.and_then(|length| index.split_at_checked(length)).ok_or_else(damaged_index)?;
+        let (key, rest) = length.and_then(|length| index.split_at_checked(length)).ok_or_else(corrupt_index)?;
         each(key)?;
         index = rest;
     }
     Ok(())
 }
 
-fn damaged_index() -> StorageError {
-    StorageError::Damaged { column: Column::HistoryIndex.name(), reason: "a key of unknown kind, or cut".into() }
+fn corrupt_index() -> StorageError {
+    StorageError::Corrupt { column: Column::HistoryIndex.name(), reason: "truncated key or unknown key kind".into() }
 }
 
 #[cfg(test)]
@@ -265,7 +271,7 @@ mod tests {
     use alloy_trie::Nibbles;
 
     #[test]
-    fn an_index_gives_back_its_keys_and_refuses_cut_ones() {
+    fn index_round_trips_and_rejects_truncated_keys() {
         let address = Address::repeat_byte(1);
         let owner = B256::repeat_byte(2);
         let path = Nibbles::from_nibbles([1, 2, 3]);

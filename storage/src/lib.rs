@@ -1,33 +1,38 @@
-//! Blocks, receipts, flat state, state trie, history and indices of one chain in one RocksDB directory.
+//! Persistent storage for one chain: blocks, receipts, flat state, state trie, history and indexes, all in one RocksDB
+//! database.
 //!
 //! ```text
 //!  execution                    commit                              background writer
 //!  ─────────                    ──────                              ─────────────────
-//!  StateView ──reads──► layers ──► database                 a batch for some blocks, not synced:
+//!  StateView ──reads──► layers ──► database                 one unsynced batch for several blocks:
 //!      │                ▲                                     accounts, slots, code, content (flat)
 //!      │ update()       │ becomes the newest layer            account_trie, storage_trie
 //!      ▼                │                                     history, history_index  (reverse diffs)
-//!  StateUpdate ──► ExecutedBlock ──► one batch, synced:       marker "state"
+//!  StateUpdate ──► ExecutedBlock ──► one synced batch:        marker "state"
 //!                                      headers, bodies,              ▲
 //!                                      transactions, receipts,       │
 //!                                      lookups, log_index,   ────────┘ bounded queue
 //!                                      certificates, marker "head"
 //! ```
-//! A directory may also begin with the state after a block, put together from parts that prove themselves (`snapshot`).
-//! Beside the chain stands the canonical index (`observations`): what blocks say, written after them by whoever interprets
-//! them.
 //!
-//! What holds at any moment:
-//! - A block is durable before it is visible. Nothing that was visible is lost by a crash or a power loss.
-//! - There is one write-ahead log for everything, and it keeps order: what survives is a prefix, so the state is never newer
-//!   than the head. It may be older, by [`Storage::blocks_to_replay`], and is then executed again from stored blocks.
-//! - A [`StateView`] does not change while blocks are added. Inside the history window every block has one.
-//! - The state root of an update is that of a Merkle Patricia trie built from nothing, and costs as much as the update is
-//!   large, not as the state is: branches near the root are at hand, leaves are made again from the flat state, and a
-//!   lookup of what is neither reads some kilobytes, however large the files are.
-//! - A write or sync that fails is the last: see [`Storage::watch_failure`].
+//! A directory can also be initialized from a verifiable snapshot of the state (see [`Restore`]). The observation index
+//! is stored in the same database, and the node writes each block's entries after the block itself.
 //!
-//! Not here: execution, the rules of blocks, choosing between branches, and talking to anybody. Reads and writes block
+//! # Invariants
+//!
+//! - A block is durable before it becomes visible. No visible block is lost in a crash or power loss.
+//! - All columns share one ordered write-ahead log, so a crash preserves a prefix of the writes. The state is therefore
+//!   never ahead of the head. If it is behind, the caller re-executes the [`Storage::blocks_to_replay`].
+//! - A [`StateView`] is unaffected by later commits, and one is available for every block in the history window.
+//! - An update has the same state root as a Merkle Patricia trie built from scratch. Its cost depends on the size of
+//!   the update, not of the state: upper branches are cached, leaves are rebuilt from the flat state, and any other
+//!   node takes a read of a few kilobytes.
+//! - After a write or sync fails, all further writes are rejected. See [`Storage::watch_failure`].
+//! - Dropping the last [`Storage`] handle joins the background writer, which is the only thread that this crate owns.
+//!
+//! # Non-goals
+//!
+//! This crate does not execute or validate blocks, choose between forks, or use the network. All reads and writes block
 //! the calling thread.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
@@ -41,8 +46,8 @@
 
 mod backend;
 mod backfill;
-mod bell;
 mod block;
+mod block_watch;
 mod blocks;
 mod changes;
 mod codec;
@@ -51,6 +56,7 @@ mod commit;
 mod content;
 mod direction;
 mod directory;
+mod durable_head;
 mod error;
 mod genesis;
 mod history;
@@ -76,20 +82,19 @@ pub mod trie;
 mod unwind;
 mod update;
 mod view;
-mod witness;
 mod writer;
 
 pub use block::{Block, ExecutedBlock, LogFilter, RecoveredBlock, Transaction, TransactionLocation, logs_bloom};
 pub use changes::{Account, AccountChange, AccountState, SlotChange, StateChanges, StateReader};
 pub use codec::FORMAT_VERSION;
-pub use content::{ContentPlace, ContentSlots, FreedContent};
+pub use content::{ContentCursor, ContentSlots, FreedContent};
 pub use direction::Direction;
 pub use error::StorageError;
 pub use maintenance::{CheckProgress, CheckReport, CheckStage, ColumnStats, ContentReport, DatabaseStats, PruneReport};
 pub use memory_disk::MemoryDisk;
 pub use observations::{
-    BindingChange, BlockObservations, OBSERVATION_STEPS_MAX, ObservationFilter, ObservationPage, ObservationPosition,
-    ObservationRecord, Origin,
+    BindingChange, BlockObservations, OBSERVATION_STEPS_MAX, ObservationFilter, ObservationOrigin, ObservationPage,
+    ObservationPosition, ObservationRecord,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,
@@ -99,9 +104,10 @@ pub use proof::AccountProof;
 pub use receipt::Receipt;
 pub use seal::{EQUIVOCATIONS_PER_HEIGHT_MAX, StoredEquivocation, ValidatorChange};
 pub use snapshot::{
-    Begun, CertifiedChange, HeldState, KeptContent, PART_RECORDS_MAX, Restore, SnapshotHead, StateItem, StatePart,
+    CertifiedChange, HeldState, PART_RECORDS_MAX, ReferencedContent, Restore, RestoreStatus, SnapshotHead, StateItem,
+    StatePart,
 };
 pub use staged::{STAGED_BLOCKS_MAX, StagedBlocks};
 pub use storage::{SUBSCRIBER_BLOCKS_MAX, Storage};
 pub use update::StateUpdate;
-pub use view::{HashedAccount, HashedSlot, NAMED_ACCOUNTS_MAX, NAMED_SLOTS_MAX, StateView};
+pub use view::{ACCOUNT_PREIMAGES_MAX, HashedAccount, HashedSlot, SLOT_PREIMAGES_MAX, StateView};

@@ -1,23 +1,24 @@
-//! Which blocks hold logs of an address or with a topic.
+//! The log index, which finds the blocks that contain logs with a given address or topic.
 //!
-//! Each distinct value that a block's logs carry has one key with the block's number at its end, so the blocks of one value are
-//! a sorted run of keys. A filter is a conjunction of disjunctions: each disjunction walks its runs side by side, and
-//! the conjunction leaps from one candidate to the next. Nothing is read of blocks that cannot match.
+//! Each distinct address and topic in a block's logs has one key that ends in the block number, so the blocks for one
+//! value form a sorted run of keys. A filter is a conjunction of disjunctions. Each disjunction merges its runs, and
+//! the conjunction intersects them by seeking to the next candidate. Blocks that cannot match are never read.
 use crate::{
     Direction, LogFilter, Receipt, Storage, StorageError,
-    backend::{Database, Purpose},
+    backend::{Database, ReadPattern},
     codec::key::LogKey,
     columns::Column,
-    records::Records,
+    records::RecordIterator,
 };
 use std::collections::BTreeSet;
 
-/// Topics of a log (EIP-2718 receipts hold at most as many).
+/// The maximum number of topics in a log.
 const TOPICS_MAX: usize = 4;
-/// Runs that a search for the newest blocks looks at, again and again: criteria that never meet would lead it through the whole chain.
-const LOOKS_MAX: usize = 1 << 18;
+/// The maximum number of run lookups in one backward search. Without it, criteria that never occur in the same block
+/// would cause a scan of the whole chain.
+const LOOKUPS_MAX: usize = 1 << 18;
 
-/// The index entries of a block.
+/// Returns the index keys for a block's receipts.
 pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
     let mut keys = BTreeSet::new();
     for log in receipts.iter().flat_map(|receipt| &receipt.logs) {
@@ -30,13 +31,29 @@ pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
     keys
 }
 
+/// The range and limits of a search in the log index.
+#[derive(Clone, Copy)]
+struct LogSearch {
+    direction: Direction,
+    /// The block at which the search starts.
+    from: u64,
+    /// The last block to consider, in the direction of the search.
+    end: u64,
+    /// The maximum number of blocks to return.
+    limit: usize,
+    /// The number of run lookups after which the search stops early.
+    lookups_max: usize,
+}
+
 impl Storage {
-    /// Blocks in `first..=last` that can hold a matching log, ascending, at most `limit`; from the index alone.
+    /// Returns up to `limit` blocks in `first..=last` that may contain a matching log, in ascending order.
     ///
-    /// A block that is named holds, for each criterion, a log that meets it, not necessarily one that meets all.
+    /// Only the index is read. A returned block has a matching log for each criterion, but not necessarily a single log
+    /// that matches all of them.
     ///
     /// # Errors
-    /// [`StorageError::BlockNotKept`] if a block before those that are kept is asked for; the index cannot be read.
+    /// Returns [`StorageError::BlockPruned`] if the range includes pruned blocks, or another error if the index cannot
+    /// be read.
     pub fn blocks_with_logs(
         &self,
         filter: &LogFilter,
@@ -45,18 +62,21 @@ impl Storage {
         limit: usize,
     ) -> Result<Vec<u64>, StorageError> {
         let head = self.head().number();
-        let check_kept = || self.store().check_has_block(first.max(1).min(head));
-        check_kept()?;
-        let (blocks, _) = self.walk_logs(filter, Direction::Forward, (first, last.min(head)), limit, usize::MAX)?;
-        // Blocks that went meanwhile are not found, and would be missing without a word.
-        check_kept().map(|()| blocks)
+        let check_state_retained = || self.store().check_has_block(first.max(1).min(head));
+        check_state_retained()?;
+        let end = last.min(head);
+        let search = LogSearch { direction: Direction::Forward, from: first, end, limit, lookups_max: usize::MAX };
+        let (blocks, _) = self.search_logs(filter, search)?;
+        // Check again, because blocks pruned during the search would be silently missing from the result.
+        check_state_retained().map(|()| blocks)
     }
 
-    /// [`Self::blocks_with_logs`], descending; of blocks that are kept. A long search is given up before its end: then the block from
-    /// which it goes on is there too.
+    /// Like [`Self::blocks_with_logs`], but in descending order and ignoring pruned blocks.
+    ///
+    /// If the search reaches its work limit, the second value is the block at which to resume it.
     ///
     /// # Errors
-    /// The index cannot be read.
+    /// Returns an error if the index cannot be read.
     pub fn newest_blocks_with_logs(
         &self,
         filter: &LogFilter,
@@ -64,36 +84,31 @@ impl Storage {
         last: u64,
         limit: usize,
     ) -> Result<(Vec<u64>, Option<u64>), StorageError> {
-        let range = (last.min(self.head().number()), first);
-        self.walk_logs(filter, Direction::Backward, range, limit, LOOKS_MAX)
+        let from = last.min(self.head().number());
+        let search = LogSearch { direction: Direction::Backward, from, end: first, limit, lookups_max: LOOKUPS_MAX };
+        self.search_logs(filter, search)
     }
 
-    /// From block `from` to block `end`, which lies in that direction; also where the search was given up after `looks_max` looks.
-    fn walk_logs(
-        &self,
-        filter: &LogFilter,
-        direction: Direction,
-        (from, end): (u64, u64),
-        limit: usize,
-        looks_max: usize,
-    ) -> Result<(Vec<u64>, Option<u64>), StorageError> {
+    /// Returns the matching blocks, and the block at which to resume if the search reached its work limit.
+    fn search_logs(&self, filter: &LogFilter, search: LogSearch) -> Result<(Vec<u64>, Option<u64>), StorageError> {
+        let LogSearch { direction, from, end, limit, lookups_max } = search;
         let database = &self.store().database;
         let mut criteria = criteria(filter)
             .into_iter()
-            .map(|keys| Criterion::new(database, &keys, direction, from))
+            .map(|keys| LogCriterion::new(database, &keys, direction, from))
             .collect::<Result<Vec<_>, _>>()?;
 
-        let looks_of_round = criteria.iter().map(|criterion| criterion.runs.len()).fold(0, usize::saturating_add);
-        let mut looks = 0usize;
+        let lookups_per_round = criteria.iter().map(|criterion| criterion.runs.len()).fold(0, usize::saturating_add);
+        let mut lookups = 0usize;
         let mut blocks = Vec::new();
         let mut candidate = from;
         while blocks.len() < limit {
-            // Each round gets on, so the first one is always made.
-            if looks > looks_max {
+            // The first round always runs, so that a resumed search makes progress.
+            if lookups > lookups_max {
                 return Ok((blocks, Some(candidate)));
             }
-            looks = looks.saturating_add(looks_of_round);
-            // A round in which no criterion moves the candidate on has found a block.
+            lookups = lookups.saturating_add(lookups_per_round);
+            // The candidate matches if no criterion advances it during a round.
             let before = candidate;
             for criterion in &mut criteria {
                 match criterion.next_from(candidate)? {
@@ -118,7 +133,7 @@ impl Storage {
     }
 }
 
-/// Each inner list is a disjunction; there is at least one.
+/// Converts a filter to a conjunction of at least one disjunction.
 fn criteria(filter: &LogFilter) -> Vec<Vec<LogKey>> {
     let addresses = filter.addresses.iter().map(|address| LogKey::Address(*address)).collect();
     let topics = (0u8..).zip(filter.topics.iter().take(TOPICS_MAX));
@@ -131,33 +146,33 @@ fn criteria(filter: &LogFilter) -> Vec<Vec<LogKey>> {
     criteria
 }
 
-/// Blocks with any of some values.
-struct Criterion<'a> {
+/// A disjunction: the blocks that contain any of several values.
+struct LogCriterion<'a> {
     direction: Direction,
-    runs: Vec<Run<'a>>,
+    runs: Vec<LogRun<'a>>,
 }
 
-/// Blocks with one value, in their order.
-struct Run<'a> {
+/// An iterator over the blocks that contain one value.
+struct LogRun<'a> {
     key: LogKey,
     direction: Direction,
-    records: Records<'a>,
-    /// The block it stands at; `None`: it is over.
+    records: RecordIterator<'a>,
+    /// The current block, or `None` if the run is exhausted.
     at: Option<u64>,
 }
 
-impl<'a> Criterion<'a> {
+impl<'a> LogCriterion<'a> {
     fn new(database: &'a Database, keys: &[LogKey], direction: Direction, from: u64) -> Result<Self, StorageError> {
         let runs = keys.iter().map(|key| {
-            let records = database.records(Column::LogIndex, &key.prefix(), Purpose::Lookup)?;
-            let mut run = Run { key: *key, direction, records, at: None };
+            let records = database.records(Column::LogIndex, &key.prefix(), ReadPattern::Lookup)?;
+            let mut run = LogRun { key: *key, direction, records, at: None };
             run.seek(from)?;
             Ok(run)
         });
         Ok(Self { direction, runs: runs.collect::<Result<_, StorageError>>()? })
     }
 
-    /// The first block from `number` on.
+    /// Returns the first matching block at or after `number` in the search direction.
     fn next_from(&mut self, number: u64) -> Result<Option<u64>, StorageError> {
         for run in &mut self.runs {
             if run.at.is_some_and(|at| self.direction.is_before(&at, &number)) {
@@ -168,13 +183,13 @@ impl<'a> Criterion<'a> {
     }
 }
 
-impl Run<'_> {
+impl LogRun<'_> {
     fn seek(&mut self, number: u64) -> Result<(), StorageError> {
         if self.direction == Direction::Backward {
             self.records.seek_for_prev(self.key.at(number));
             return self.read();
         }
-        // Mostly the block is the next key: a step is cheaper than a search.
+        // The target is usually the next key, and a step is cheaper than a seek.
         if self.at.is_some_and(|at| at.checked_add(1) == Some(number)) && self.records.valid() {
             self.records.next();
             self.read()?;
@@ -187,17 +202,17 @@ impl Run<'_> {
     }
 
     fn read(&mut self) -> Result<(), StorageError> {
-        // Before the first key of a run stands the last one of another.
+        // A backward seek can land on the last key of the previous run.
         let key = self.records.key().filter(|key| key.starts_with(&self.key.prefix()));
         self.at = match key {
             None => None,
             Some(key) => {
                 let number = key.get(key.len().saturating_sub(8)..).and_then(|bytes| bytes.try_into().ok());
-                let damaged = || StorageError::Damaged {
+                let corrupt = || StorageError::Corrupt {
                     column: Column::LogIndex.name(),
-                    reason: format!("a key of {} bytes", key.len()),
+                    reason: format!("invalid key length {}", key.len()),
                 };
-                Some(u64::from_be_bytes(number.ok_or_else(damaged)?))
+                Some(u64::from_be_bytes(number.ok_or_else(corrupt)?))
             }
         };
         self.records.status().map_err(StorageError::database("read log index"))

@@ -1,34 +1,34 @@
-//! [`MemoryDisk`]: a data directory in memory that loses power at a chosen operation, for simulations.
+//! Defines [`MemoryDisk`], an in-memory database that simulates a power loss at a chosen operation.
 //!
 //! ```text
-//!   write ──► records, visible at once           sync ──► what is written is durable
-//!             undo of each write since the last sync
-//!   power loss at operation n ──► it and all later ones fail
-//!   restart(kept) ──► the oldest `kept` of the unsynced writes are there, those after them never happened
+//!   write ──► visible immediately, with an undo record until the next sync
+//!   sync  ──► all earlier writes become durable
+//!   power loss at operation n ──► that operation and all later ones fail
+//!   restart(kept) ──► the oldest `kept` unsynced writes survive, and the rest are undone
 //! ```
-//! It stands for RocksDB, not for a file: RocksDB has one log for all columns, with a checksum a record, and reads it up
-//! to the first that does not check. So what survives is a prefix of the writes, and a torn write is one that is not
-//! there. The power-loss test tears RocksDB's own files. Everything above (records, tries, layers, markers, recovery) is
-//! the code that runs on RocksDB.
+//!
+//! It models RocksDB, not a file. RocksDB has one checksummed log for all columns and replays it up to the first
+//! invalid record, so a prefix of the writes survives and a torn write is simply lost. A separate power-loss test
+//! covers torn RocksDB files. All code above this layer is the same as in production.
 use crate::{StorageError, columns::Column};
 use alloy_primitives::{B256, Bytes};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, fmt, mem, ops::Bound, sync::Arc};
 
-/// A change of one record; `None`: it is deleted.
+/// A write to one record. A value of `None` deletes the record.
 pub(crate) type RecordChange = (Column, Vec<u8>, Option<Bytes>);
 
-/// A data directory in memory. Clones are the same one: what is opened on it again finds what survived.
+/// An in-memory database. Clones share the same data, so reopening a clone finds the writes that survived.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
-    content: Arc<Mutex<Content>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 #[derive(Clone, Default)]
-struct Content {
+struct DiskState {
     columns: [BTreeMap<Vec<u8>, Bytes>; Column::ALL.len()],
-    witness: Option<(u64, B256)>,
-    /// For each write since the last sync, oldest first: what its records were before.
+    durable_head: Option<(u64, B256)>,
+    /// The undo records of each write since the last sync, oldest first.
     unsynced: Vec<Vec<RecordChange>>,
     operations: u64,
     fails_from: Option<u64>,
@@ -37,119 +37,119 @@ struct Content {
 
 impl fmt::Debug for MemoryDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let content = self.content.lock();
-        let records: usize = content.columns.iter().map(BTreeMap::len).sum();
-        f.debug_struct("MemoryDisk").field("records", &records).field("unsynced", &content.unsynced.len()).finish()
+        let state = self.state.lock();
+        let records: usize = state.columns.iter().map(BTreeMap::len).sum();
+        f.debug_struct("MemoryDisk").field("records", &records).field("unsynced", &state.unsynced.len()).finish()
     }
 }
 
 impl MemoryDisk {
-    /// Another disk with the same content.
+    /// Returns an independent copy of the disk.
     pub fn duplicate(&self) -> Self {
-        Self { content: Arc::new(Mutex::new(self.content.lock().clone())) }
+        Self { state: Arc::new(Mutex::new(self.state.lock().clone())) }
     }
 
-    /// Writes and syncs so far, failed ones included.
+    /// Returns the number of writes and syncs so far, including failed ones.
     pub fn operations(&self) -> u64 {
-        self.content.lock().operations
+        self.state.lock().operations
     }
 
-    /// Operation `number` (see [`Self::operations`]) and all after it fail, until [`Self::restart`]. The write that
-    /// fails counts as begun: `restart` may keep it.
+    /// Makes operation `number` (see [`Self::operations`]) and all later ones fail until [`Self::restart`]. A failed
+    /// write counts as unsynced, so it may survive the restart.
     pub fn fail_from(&self, number: u64) {
-        self.content.lock().fails_from = Some(number);
+        self.state.lock().fails_from = Some(number);
     }
 
-    /// Writes that a power loss may take.
+    /// Returns the number of writes that a power loss could discard.
     pub fn unsynced_writes(&self) -> usize {
-        self.content.lock().unsynced.len()
+        self.state.lock().unsynced.len()
     }
 
-    /// The machine is back after a power loss: of the unsynced writes the oldest `kept` are there.
+    /// Simulates a restart after a power loss, in which only the oldest `kept` unsynced writes survive.
     pub fn restart(&self, kept: usize) {
-        let mut content = self.content.lock();
-        let kept = kept.min(content.unsynced.len());
-        let lost = content.unsynced.split_off(kept);
+        let mut state = self.state.lock();
+        let kept = kept.min(state.unsynced.len());
+        let lost = state.unsynced.split_off(kept);
         for undo in lost.into_iter().rev() {
-            content.apply(undo.into_iter().rev());
+            state.apply(undo.into_iter().rev());
         }
-        content.unsynced.clear();
-        content.fails_from = None;
+        state.unsynced.clear();
+        state.fails_from = None;
     }
 
-    /// A disk that says it has synced and has not: what depends on syncs must be seen to break.
+    /// Makes syncs succeed without effect, to test that lost writes are detected.
     pub fn ignore_syncs(&self) {
-        self.content.lock().ignores_syncs = true;
+        self.state.lock().ignores_syncs = true;
     }
 
     pub(crate) fn get(&self, column: Column, key: &[u8]) -> Option<Bytes> {
-        self.content.lock().columns.get(column as usize)?.get(key).cloned()
+        self.state.lock().columns.get(column as usize)?.get(key).cloned()
     }
 
-    /// The first record from `from` on, below `end`.
+    /// Returns the first record at or after `from` and before `end`.
     pub(crate) fn first_from(
         &self,
         column: Column,
         from: Bound<&[u8]>,
         end: Option<&[u8]>,
     ) -> Option<(Vec<u8>, Bytes)> {
-        let content = self.content.lock();
-        let (key, value) = content.columns.get(column as usize)?.range::<[u8], _>((from, Bound::Unbounded)).next()?;
+        let state = self.state.lock();
+        let (key, value) = state.columns.get(column as usize)?.range::<[u8], _>((from, Bound::Unbounded)).next()?;
         if end.is_some_and(|end| key.as_slice() >= end) {
             return None;
         }
         Some((key.clone(), value.clone()))
     }
 
-    /// The last record whose key is not above `key`.
+    /// Returns the last record at or before `key`.
     pub(crate) fn last_to(&self, column: Column, key: &[u8]) -> Option<(Vec<u8>, Bytes)> {
-        let content = self.content.lock();
+        let state = self.state.lock();
         let to = (Bound::Unbounded, Bound::Included(key));
-        let (key, value) = content.columns.get(column as usize)?.range::<[u8], _>(to).next_back()?;
+        let (key, value) = state.columns.get(column as usize)?.range::<[u8], _>(to).next_back()?;
         Some((key.clone(), value.clone()))
     }
 
     pub(crate) fn write(&self, changes: Vec<RecordChange>, sync: bool) -> Result<(), StorageError> {
-        let mut content = self.content.lock();
-        let failed = content.begin();
-        let undo = content.apply(changes);
-        content.unsynced.push(undo);
+        let mut state = self.state.lock();
+        let failed = state.start_operation();
+        let undo = state.apply(changes);
+        state.unsynced.push(undo);
         failed?;
-        if sync { content.sync() } else { Ok(()) }
+        if sync { state.sync() } else { Ok(()) }
     }
 
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
-        self.content.lock().sync()
+        self.state.lock().sync()
     }
 
-    pub(crate) fn witness(&self) -> Option<(u64, B256)> {
-        self.content.lock().witness
+    pub(crate) fn durable_head(&self) -> Option<(u64, B256)> {
+        self.state.lock().durable_head
     }
 
-    pub(crate) fn note(&self, number: u64, hash: B256) {
-        self.content.lock().witness = Some((number, hash));
+    pub(crate) fn set_durable_head(&self, number: u64, hash: B256) {
+        self.state.lock().durable_head = Some((number, hash));
     }
 }
 
-impl Content {
-    fn begin(&mut self) -> Result<(), StorageError> {
+impl DiskState {
+    fn start_operation(&mut self) -> Result<(), StorageError> {
         let number = self.operations;
         self.operations = number.saturating_add(1);
         match self.fails_from {
-            Some(from) if number >= from => Err(StorageError::Stopped { reason: "the power is lost".into() }),
+            Some(from) if number >= from => Err(StorageError::Stopped { reason: "simulated power loss".into() }),
             _ => Ok(()),
         }
     }
 
     fn sync(&mut self) -> Result<(), StorageError> {
-        self.begin()?;
+        self.start_operation()?;
         if !self.ignores_syncs {
             self.unsynced.clear();
         }
         Ok(())
     }
 
-    /// Answers what undoes it, to be applied in reverse order.
+    /// Applies changes and returns their undo records, which must be applied in reverse order.
     fn apply(&mut self, changes: impl IntoIterator<Item = RecordChange>) -> Vec<RecordChange> {
         let mut undo = Vec::new();
         for (column, key, value) in changes {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_keeps_what_was_synced_and_a_prefix_of_the_rest() {
+    fn restart_keeps_synced_writes_and_a_prefix_of_the_rest() {
         for (kept, first, second) in [(0, 1, None), (1, 2, None), (2, 2, Some(7)), (9, 2, Some(7))] {
             let disk = MemoryDisk::default();
             put(&disk, 1, 1, true).unwrap();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn from_the_power_loss_on_everything_fails_and_the_write_it_struck_may_be_there() {
+    fn power_loss_fails_all_operations_but_may_keep_the_last_write() {
         let disk = MemoryDisk::default();
         put(&disk, 1, 1, true).unwrap();
         assert_eq!(disk.operations(), 2);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_ignores_syncs_loses_what_it_acknowledged() {
+    fn ignoring_syncs_loses_acknowledged_writes() {
         let disk = MemoryDisk::default();
         disk.ignore_syncs();
         put(&disk, 1, 1, true).unwrap();
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seek_ends_below_its_bound() {
+    fn seek_respects_its_bounds() {
         let disk = MemoryDisk::default();
         for key in [1, 3, 5] {
             put(&disk, key, key, false).unwrap();

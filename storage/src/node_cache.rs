@@ -1,14 +1,15 @@
-//! [`NodeCache`]: trie nodes in memory, each with its hash.
+//! Defines [`NodeCache`], an LRU cache of trie nodes.
 //!
 //! ```text
-//! place (of owner and path) -> hash, RLP
+//! hash of (owner, path) -> node hash, RLP
 //! ```
-//! A node is asked for by its place and the hash that its parent names, and given only if it has that hash. So whatever is
-//! in here is right for every view: commits, layers, views of the past and blocks that are taken back need no word about
-//! it; at worst, something is not found. One place has one node, the latest, since older ones are asked for seldom.
 //!
-//! What comes in: every node that was read and checked, and the branches and extensions of committed blocks. Not their
-//! leaves: an update makes those again from the flat state.
+//! A lookup specifies the node hash from the parent and only succeeds if the cached node has that hash. The cache
+//! therefore never needs invalidation: after a commit or unwind, or in a historical view, a stale entry is just a miss.
+//! Each path holds only its latest node, because older ones are rarely requested.
+//!
+//! The cache receives every node that was read and verified, and the branches and extensions of committed blocks.
+//! Committed leaves are not cached, because an update rebuilds them from the flat state.
 use crate::{StateUpdate, trie::NodeChange};
 use alloy_primitives::{B256, Bytes, map::DefaultHashBuilder};
 use alloy_trie::Nibbles;
@@ -16,46 +17,46 @@ use parking_lot::Mutex;
 use schnellru::{Limiter, LruMap};
 use std::hash::BuildHasher;
 
-/// Parts with a lock each, so that threads that read one trie seldom meet.
+/// The number of separately locked shards, which reduces contention between readers.
 const SHARDS: usize = 16;
-/// What an entry takes beside its RLP: its slot of a map that is two thirds full (some 120 bytes), a shared counter and
-/// what the allocator adds to both.
+/// The memory overhead of an entry in addition to its RLP. It covers a slot in a map that is two thirds full (about 120
+/// bytes), a reference count and allocator overhead.
 const ENTRY_BYTES: usize = 176;
 
-/// Bounded by bytes; the least recently used go first.
+/// A sharded LRU cache of trie nodes, bounded by size in bytes.
 pub(crate) struct NodeCache {
     shards: Vec<Mutex<Shard>>,
     hasher: DefaultHashBuilder,
 }
 
-type Shard = LruMap<u64, Node, Bound>;
+type Shard = LruMap<u64, CachedNode, ByteLimiter>;
 
-struct Node {
+struct CachedNode {
     hash: B256,
     rlp: Bytes,
 }
 
 impl NodeCache {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        let bound = || Bound { bytes: 0, bytes_max: bytes_max / SHARDS };
-        let shards = (0..SHARDS).map(|_| Mutex::new(LruMap::new(bound()))).collect();
+        let limiter = || ByteLimiter { bytes: 0, bytes_max: bytes_max / SHARDS };
+        let shards = (0..SHARDS).map(|_| Mutex::new(LruMap::new(limiter()))).collect();
         Self { shards, hasher: DefaultHashBuilder::default() }
     }
 
     pub(crate) fn get(&self, owner: Option<&B256>, path: &Nibbles, hash: &B256) -> Option<Bytes> {
-        let (shard, place) = self.place(owner, path)?;
+        let (shard, cache_key) = self.cache_key(owner, path)?;
         let mut shard = shard.lock();
-        shard.get(&place).filter(|node| node.hash == *hash).map(|node| node.rlp.clone())
+        shard.get(&cache_key).filter(|node| node.hash == *hash).map(|node| node.rlp.clone())
     }
 
-    /// The caller has hashed it.
+    /// Inserts a node whose hash the caller has verified.
     pub(crate) fn insert(&self, owner: Option<&B256>, path: &Nibbles, hash: B256, rlp: Bytes) {
-        if let Some((shard, place)) = self.place(owner, path) {
-            shard.lock().insert(place, Node { hash, rlp });
+        if let Some((shard, cache_key)) = self.cache_key(owner, path) {
+            shard.lock().insert(cache_key, CachedNode { hash, rlp });
         }
     }
 
-    /// Takes the nodes that a block made.
+    /// Inserts the branches and extensions that a block created.
     pub(crate) fn insert_update(&self, update: &StateUpdate) {
         self.insert_changes(None, &update.account_nodes);
         for storage in &update.storages {
@@ -71,27 +72,27 @@ impl NodeCache {
         }
     }
 
-    /// Two nodes that share a place drive each other out, and that is all.
-    fn place(&self, owner: Option<&B256>, path: &Nibbles) -> Option<(&Mutex<Shard>, u64)> {
-        let place = self.hasher.hash_one((owner, path));
-        let shard = self.shards.get(place as usize % SHARDS)?;
-        Some((shard, place))
+    /// Returns the shard and key for a node. A key collision only causes an eviction.
+    fn cache_key(&self, owner: Option<&B256>, path: &Nibbles) -> Option<(&Mutex<Shard>, u64)> {
+        let cache_key = self.hasher.hash_one((owner, path));
+        let shard = self.shards.get(cache_key as usize % SHARDS)?;
+        Some((shard, cache_key))
     }
 }
 
-/// Bytes of one part.
-struct Bound {
+/// The byte limit of one shard.
+struct ByteLimiter {
     bytes: usize,
     bytes_max: usize,
 }
 
-impl Bound {
-    fn cost(node: &Node) -> usize {
+impl ByteLimiter {
+    fn cost(node: &CachedNode) -> usize {
         node.rlp.len().saturating_add(ENTRY_BYTES)
     }
 }
 
-impl Limiter<u64, Node> for Bound {
+impl Limiter<u64, CachedNode> for ByteLimiter {
     type KeyToInsert<'a> = u64;
     type LinkType = u32;
 
@@ -99,25 +100,25 @@ impl Limiter<u64, Node> for Bound {
         self.bytes > self.bytes_max
     }
 
-    fn on_insert(&mut self, _length: usize, place: u64, node: Node) -> Option<(u64, Node)> {
+    fn on_insert(&mut self, _length: usize, cache_key: u64, node: CachedNode) -> Option<(u64, CachedNode)> {
         let cost = Self::cost(&node);
         if cost > self.bytes_max {
             return None;
         }
         self.bytes = self.bytes.saturating_add(cost);
-        Some((place, node))
+        Some((cache_key, node))
     }
 
-    fn on_replace(&mut self, _length: usize, _: &mut u64, _: u64, old: &mut Node, new: &mut Node) -> bool {
+    fn on_replace(&mut self, _length: usize, _: &mut u64, _: u64, old: &mut CachedNode, new: &mut CachedNode) -> bool {
         let cost = Self::cost(new);
         if cost > self.bytes_max {
-            return false; // the old one is then removed
+            return false; // The map then removes the old entry.
         }
         self.bytes = self.bytes.saturating_sub(Self::cost(old)).saturating_add(cost);
         true
     }
 
-    fn on_removed(&mut self, _: &mut u64, node: &mut Node) {
+    fn on_removed(&mut self, _: &mut u64, node: &mut CachedNode) {
         self.bytes = self.bytes.saturating_sub(Self::cost(node));
     }
 
@@ -125,7 +126,7 @@ impl Limiter<u64, Node> for Bound {
         self.bytes = 0;
     }
 
-    /// The map's own memory is in [`ENTRY_BYTES`].
+    /// Always allows growth, because [`ENTRY_BYTES`] already accounts for the map's memory.
     fn on_grow(&mut self, _memory_bytes: usize) -> bool {
         true
     }
@@ -146,25 +147,25 @@ mod tests {
         B256::repeat_byte(byte)
     }
 
-    /// Paths whose nodes all come into the same part.
+    /// Returns paths that all map to the same shard.
     fn paths_of_one_shard(cache: &NodeCache) -> impl Iterator<Item = Nibbles> {
         let paths = (0..u16::MAX).map(|number| Nibbles::unpack(number.to_be_bytes()));
-        paths.filter(|path| std::ptr::eq(cache.place(None, path).unwrap().0, &cache.shards[0]))
+        paths.filter(|path| std::ptr::eq(cache.cache_key(None, path).unwrap().0, &cache.shards[0]))
     }
 
     #[test]
-    fn a_node_is_found_by_its_place_and_the_hash_its_parent_names() {
+    fn lookup_requires_matching_owner_path_and_hash() {
         let cache = NodeCache::new(1 << 20);
         let path = Nibbles::from_nibbles([1, 2]);
         cache.insert(None, &path, hash(1), rlp(1));
         assert_eq!(cache.get(None, &path, &hash(1)), Some(rlp(1)));
-        assert_eq!(cache.get(None, &path, &hash(2)), None, "another block's node of that path");
-        assert_eq!(cache.get(Some(&hash(9)), &path, &hash(1)), None, "another trie");
-        assert_eq!(cache.get(None, &Nibbles::from_nibbles([1]), &hash(1)), None, "another path");
+        assert_eq!(cache.get(None, &path, &hash(2)), None, "a different hash must miss");
+        assert_eq!(cache.get(Some(&hash(9)), &path, &hash(1)), None, "a different trie must miss");
+        assert_eq!(cache.get(None, &Nibbles::from_nibbles([1]), &hash(1)), None, "a different path must miss");
     }
 
     #[test]
-    fn a_place_has_the_node_that_came_last() {
+    fn insert_replaces_the_node_at_a_path() {
         let cache = NodeCache::new(1 << 20);
         let path = Nibbles::new();
         cache.insert(None, &path, hash(1), rlp(1));
@@ -174,14 +175,14 @@ mod tests {
     }
 
     #[test]
-    fn as_many_nodes_as_fit_stay_and_one_more_drives_the_oldest_out() {
+    fn evicts_least_recently_used_node_when_full() {
         let cache = NodeCache::new(3 * NODE_BYTES * SHARDS);
         let paths: Vec<_> = paths_of_one_shard(&cache).take(4).collect();
         for path in &paths[..3] {
             cache.insert(None, path, hash(1), rlp(1));
         }
         assert!(paths[..3].iter().all(|path| cache.get(None, path, &hash(1)).is_some()));
-        // Asked for in this order, so the first is the oldest; the one more is not.
+        // The nodes were read in order, so the first one is the least recently used.
         cache.insert(None, &paths[3], hash(1), rlp(1));
         assert!(cache.get(None, &paths[0], &hash(1)).is_none());
         assert!(paths[1..].iter().all(|path| cache.get(None, path, &hash(1)).is_some()));
@@ -189,11 +190,11 @@ mod tests {
     }
 
     #[test]
-    fn a_node_larger_than_the_bound_is_left_out_and_a_replacement_counts_once() {
+    fn skips_oversized_nodes_and_counts_replacements_once() {
         let cache = NodeCache::new(NODE_BYTES * SHARDS);
         let path = paths_of_one_shard(&cache).next().unwrap();
         cache.insert(None, &path, hash(1), vec![0; RLP_BYTES + 1].into());
-        assert_eq!(cache.get(None, &path, &hash(1)), None, "one byte too many");
+        assert_eq!(cache.get(None, &path, &hash(1)), None, "the node exceeds the limit by one byte");
         cache.insert(None, &path, hash(1), rlp(1));
         cache.insert(None, &path, hash(2), rlp(2));
         assert_eq!(cache.get(None, &path, &hash(2)), Some(rlp(2)));
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cache_of_no_bytes_keeps_nothing() {
+    fn zero_capacity_cache_stores_nothing() {
         let cache = NodeCache::new(0);
         cache.insert(None, &Nibbles::new(), hash(1), rlp(1));
         assert_eq!(cache.get(None, &Nibbles::new(), &hash(1)), None);

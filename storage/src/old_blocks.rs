@@ -1,37 +1,41 @@
-//! Letting old blocks go.
+//! Prunes old blocks.
 //!
 //! ```text
-//!  0        1 ... changes of the validators ...       first_block ............ head
-//!  genesis  their headers and certificates: a proof     whole: the latest N, and at least those whose state is kept, with the
-//!           of the head goes from one to the next       256 before them
+//!  0        1 .................................   first_block ................................ head
+//!  genesis  only the headers and certificates     full blocks: the latest N, all blocks with retained
+//!           that prove validator set changes      state, and their 256 ancestors
 //! ```
 use crate::{
     StorageError,
-    backend::Batch,
+    backend::DatabaseBatch,
     codec::{key::block_key, meta},
     columns::Column,
     directory::Store,
-    unwind::{delete_content, delete_header},
+    unwind::{delete_body, delete_header},
 };
 use std::sync::atomic::Ordering;
 
-/// Contracts can ask for the hashes of so many blocks before their own (BLOCKHASH).
+/// The number of ancestors whose hashes a contract can read with `BLOCKHASH`.
 const ANCESTORS: u64 = 256;
-/// Blocks that go along with an added one: more than one, so that a shortened window is reached.
+/// The number of blocks pruned per added block. It exceeds one so that pruning catches up with a shortened window.
 const DELETED_PER_BLOCK: u64 = 4;
 
-/// Adds to `batch` what lets old blocks go, if not all are to be kept, after `added` new ones.
-pub(crate) fn delete_old(store: &Store, batch: &mut Batch<'_>, added: u64) -> Result<(), StorageError> {
+/// Adds incremental block pruning to `batch` after `added` new blocks, if pruning is enabled.
+pub(crate) fn prune_incrementally(
+    store: &Store,
+    batch: &mut DatabaseBatch<'_>,
+    added: u64,
+) -> Result<(), StorageError> {
     match store.options.blocks_kept {
-        Some(kept) => delete_but(store, batch, kept, added.saturating_mul(DELETED_PER_BLOCK)),
+        Some(kept) => prune_except_latest(store, batch, kept, added.saturating_mul(DELETED_PER_BLOCK)),
         None => Ok(()),
     }
 }
 
-/// The same, but for the latest `kept` blocks and those that are needed; `deleted_max` at most.
-pub(crate) fn delete_but(
+/// Adds to `batch` the deletion of up to `deleted_max` blocks, except for the latest `kept` and those still needed.
+pub(crate) fn prune_except_latest(
     store: &Store,
-    batch: &mut Batch<'_>,
+    batch: &mut DatabaseBatch<'_>,
     kept: u64,
     deleted_max: u64,
 ) -> Result<(), StorageError> {
@@ -41,21 +45,21 @@ pub(crate) fn delete_but(
         .saturating_sub(kept)
         .min(store.first_state.load(Ordering::SeqCst).saturating_sub(ANCESTORS))
         .min(store.held_block.load(Ordering::SeqCst))
-        // Zero while there is no index of observations.
+        // Without an observation index, `next` is zero and the subtraction wraps around to no limit.
         .min(store.observations.next.get().wrapping_sub(1))
         .min(first.saturating_add(deleted_max));
     if end <= first {
         return Ok(());
     }
-    // Whoever misses a record sees why.
+    // Raise the marker first, so that a reader who misses a record reports it as pruned.
     store.first_block.store(end, Ordering::SeqCst);
     for number in first..end {
-        delete_content(&store.database, batch, number)?;
+        delete_body(&store.database, batch, number)?;
         if store.database.get(Column::ValidatorChanges, &block_key(number))?.is_none() {
             delete_header(&store.database, batch, number)?;
         }
     }
-    // States before the first one that is kept go for good: without the headers nobody can ask for them.
+    // Persist `first_state` too, because earlier states can never be served again without their headers.
     batch.put(Column::Meta, meta::FIRST_STATE, &block_key(store.first_state.load(Ordering::SeqCst)))?;
     batch.put(Column::Meta, meta::FIRST_BLOCK, &block_key(end))
 }

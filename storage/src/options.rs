@@ -1,24 +1,24 @@
-//! How a data directory is opened.
+//! Options for opening a data directory.
 
-/// State of so many blocks is kept by default.
+/// The default number of blocks whose state is retained.
 pub const HISTORY_BLOCKS_DEFAULT: u64 = 10_000;
-/// Default size of RocksDB's block cache: with write buffers it keeps an idle node far below 100 MiB.
+/// The default size of RocksDB's block cache. Even with the write buffers, an idle node stays well below 100 MiB.
 pub const BLOCK_CACHE_BYTES_DEFAULT: usize = 64 << 20;
-/// Default size of the cache of trie nodes: the first five levels of a large state's branches take 50 MiB, and must not be
-/// driven out by the many below them. Takes memory as it fills.
+/// The default size of the trie node cache, which is allocated as it fills. The top five branch levels of a large state
+/// take 50 MiB, and must not be evicted by the many nodes below them.
 pub const NODE_CACHE_BYTES_DEFAULT: usize = 128 << 20;
-/// Default limit of RocksDB's open files; below the usual `ulimit -n` of 1,024.
+/// The default limit on RocksDB's open files. It is below the common `ulimit -n` of 1,024.
 pub const OPEN_FILES_MAX_DEFAULT: i32 = 512;
 
-/// How much historical state is kept.
+/// The retention policy for historical state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HistoryMode {
-    /// State of the latest `blocks` blocks.
+    /// Retains the state of the latest `blocks` blocks.
     Window {
-        /// Number of blocks.
+        /// The number of blocks.
         blocks: u64,
     },
-    /// State of every block.
+    /// Retains the state of every block.
     Archive,
 }
 
@@ -29,7 +29,7 @@ impl Default for HistoryMode {
 }
 
 impl HistoryMode {
-    /// First block whose state is still kept when the state of `number` is written.
+    /// Returns the first block whose state is retained once the state of block `number` is written.
     pub(crate) const fn first_kept(self, number: u64) -> u64 {
         match self {
             Self::Window { blocks: 0 } => number,
@@ -39,20 +39,21 @@ impl HistoryMode {
     }
 }
 
-/// What an operator may turn.
+/// The operator-configurable storage settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StorageOptions {
-    /// How much historical state is kept.
+    /// The retention policy for historical state.
     pub history: HistoryMode,
-    /// Number of latest blocks that are kept with their transactions and receipts; `None`: all. Those whose state is kept stay.
+    /// The number of recent blocks to retain with their transactions and receipts, or `None` to retain all. Blocks with
+    /// retained state are never pruned.
     pub blocks_kept: Option<u64>,
-    /// Bytes of RocksDB's block cache.
+    /// The size of RocksDB's block cache, in bytes.
     pub block_cache_bytes: usize,
-    /// Bytes of trie nodes kept at hand.
+    /// The size of the trie node cache, in bytes.
     pub node_cache_bytes: usize,
-    /// Open file limit of RocksDB.
+    /// The maximum number of files that RocksDB keeps open.
     pub open_files_max: i32,
-    /// Opened to look only: no writes, no lock taken.
+    /// Whether to open the directory read-only, without taking its lock.
     pub read_only: bool,
 }
 

@@ -1,27 +1,27 @@
-//! [`Tip`]: the newest block and the state that is not yet in the database.
-use crate::{Account, RecoveredBlock, StateUpdate, content::ContentRef};
+//! Defines [`Tip`]: the head block and the in-memory layers of unwritten state.
+use crate::{RecoveredBlock, StateUpdate, content::ContentRef, trie::NodeChange, update::AccountDiff};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_trie::Nibbles;
 use std::sync::Arc;
 
-/// What is visible at one moment. Never changed: each commit and each background write puts a new one in its place,
-/// so that a view that holds one stays as it is.
+/// An immutable snapshot of the head and its state. Each commit and background write installs a new tip, so views that
+/// hold an older one are unaffected.
 #[derive(Debug, Clone)]
 pub(crate) struct Tip {
-    /// The newest block.
+    /// The head block.
     pub(crate) head: Arc<RecoveredBlock>,
-    /// Number of the block with the newest state: the head, except while blocks are replayed after a crash.
+    /// The latest block with available state. It equals the head except during replay after a crash.
     pub(crate) state_number: u64,
-    /// Root of that state.
+    /// The state root of block `state_number`.
     pub(crate) state_root: B256,
-    /// The updates not known to be in the database, oldest first; the last is that of `state_number`.
+    /// The updates that may not be in the database yet, oldest first. The last one belongs to `state_number`.
     pub(crate) layers: Vec<Arc<StateUpdate>>,
-    /// Numbers and hashes of blocks that are not committed yet. Empty in the tip that readers get.
+    /// The numbers and hashes of staged, uncommitted blocks. The list is empty in the published tip.
     pub(crate) staged: Vec<(u64, B256)>,
 }
 
 impl Tip {
-    /// With one more layer.
+    /// Returns a tip with one additional layer.
     pub(crate) fn with_state(&self, head: Arc<RecoveredBlock>, update: Arc<StateUpdate>) -> Self {
         let mut layers = Vec::with_capacity(self.layers.len().saturating_add(1));
         layers.extend(self.layers.iter().cloned());
@@ -30,49 +30,49 @@ impl Tip {
         Self { head, state_number, state_root, layers, staged: self.staged.clone() }
     }
 
-    /// Without the layers that the database has.
+    /// Returns a tip without the layers up to block `written`.
     pub(crate) fn without_written(&self, written: u64) -> Self {
         let layers = self.layers.iter().filter(|layer| layer.number > written).cloned().collect();
         Self { head: self.head.clone(), layers, staged: self.staged.clone(), ..*self }
     }
 
-    /// The layer of that block, if it is not yet in the database.
+    /// Returns the layer of a block whose state is not yet in the database.
     pub(crate) fn layer(&self, number: u64) -> Option<&Arc<StateUpdate>> {
         self.layers.iter().find(|layer| layer.number == number)
     }
 
-    /// Layers of blocks up to `number`, newest first.
+    /// Returns the layers up to block `number`, newest first.
     pub(crate) fn layers_to(&self, number: u64) -> impl Iterator<Item = &StateUpdate> {
         self.layers.iter().rev().filter(move |layer| layer.number <= number).map(|layer| &**layer)
     }
 
-    /// The account after block `number`, if a layer tells.
-    pub(crate) fn account(&self, number: u64, address: &Address) -> Option<Option<Account>> {
+    /// Returns the latest layered change to an account up to block `number`.
+    pub(crate) fn account(&self, number: u64, address: &Address) -> Option<&AccountDiff> {
         self.layers_to(number).find_map(|layer| layer.account(address))
     }
 
-    /// The slot after block `number`, if a layer tells.
+    /// Returns the value of a slot after block `number`, if a layer changed it.
     pub(crate) fn slot(&self, number: u64, address: &Address, slot: &U256) -> Option<U256> {
         self.layers_to(number).find_map(|layer| layer.slot(address, slot))
     }
 
-    /// The node after block `number`, if a layer tells.
-    pub(crate) fn node(&self, number: u64, owner: Option<&B256>, path: &Nibbles) -> Option<Option<&Bytes>> {
+    /// Returns the latest layered change to a trie node up to block `number`.
+    pub(crate) fn node(&self, number: u64, owner: Option<&B256>, path: &Nibbles) -> Option<&NodeChange> {
         self.layers_to(number).find_map(|layer| layer.node(owner, path))
     }
 
-    /// New code, if a layer has it. Code is named by its hash, so any block's will do.
+    /// Returns code from any layer. Code is content-addressed, so the block does not matter.
     pub(crate) fn code(&self, code_hash: &B256) -> Option<&Bytes> {
         self.layers.iter().rev().find_map(|layer| layer.code.get(code_hash))
     }
 
-    /// New content, if a layer has it. As code, it is the same whatever block kept it.
+    /// Returns a blob from any layer. Blobs are content-addressed, so the block does not matter.
     pub(crate) fn content(&self, hash: &B256) -> Option<&Bytes> {
         self.layers.iter().rev().find_map(|layer| layer.content.content.get(hash))
     }
 
-    /// Whether the slot names content after block `number`, if a layer tells.
-    pub(crate) fn names_content(&self, number: u64, reference: &ContentRef) -> Option<bool> {
+    /// Returns whether a blob reference exists after block `number`, if a layer changed it.
+    pub(crate) fn references_content(&self, number: u64, reference: &ContentRef) -> Option<bool> {
         self.layers_to(number).find_map(|layer| layer.content.reference(reference))
     }
 }

@@ -2,15 +2,15 @@
 use crate::Account;
 use alloy_primitives::{Address, Bytes, U256};
 
-/// Proof of an account and of slots in it, each a list of RLP nodes from the root down (EIP-1186).
+/// A Merkle proof of an account and some of its slots (EIP-1186). Each proof lists RLP nodes from the root down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccountProof {
-    /// Whose proof.
+    /// The address of the account.
     pub address: Address,
-    /// The account; `None`: the proof shows its absence.
+    /// The account, or `None` if this is a proof of absence.
     pub account: Option<Account>,
-    /// Nodes of the state trie.
+    /// The proof nodes in the state trie.
     pub nodes: Vec<Bytes>,
-    /// Slot, value, and nodes of the storage trie, in the order asked for.
+    /// The key, value and storage trie proof of each slot, in the requested order.
     pub slots: Vec<(U256, U256, Vec<Bytes>)>,
 }

@@ -1,4 +1,4 @@
-//! [`Receipt`]: what a transaction left behind, in the three encodings that Ethereum knows.
+//! Defines [`Receipt`] and its RLP and EIP-2718 encodings.
 use alloy_consensus::{
     Eip658Value, Eip2718DecodableReceipt, Eip2718EncodableReceipt, ReceiptEnvelope, ReceiptWithBloom,
     RlpDecodableReceipt, RlpEncodableReceipt, TxReceipt, TxType, Typed2718,
@@ -7,28 +7,28 @@ use alloy_eips::eip2718::{Eip2718Error, Eip2718Result};
 use alloy_primitives::{Bloom, Log};
 use alloy_rlp::{BufMut, Decodable, Encodable, Header};
 
-/// A receipt without its bloom filter, which is a function of the logs.
+/// A transaction receipt without its bloom filter, which can be computed from the logs.
 ///
-/// `ReceiptWithBloom<Receipt>` encodes it as receipts tries (EIP-2718) and the network (RLP) want it.
+/// `ReceiptWithBloom<Receipt>` provides the encodings for the receipts trie (EIP-2718) and the network (RLP).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt {
-    /// Type of the transaction.
+    /// The transaction type.
     pub tx_type: TxType,
-    /// Success or failure; before Byzantium (EIP-658) the state root after the transaction.
+    /// The success flag, or the post-transaction state root before Byzantium (EIP-658).
     pub status: Eip658Value,
-    /// Gas used in the block up to and with this transaction.
+    /// The gas used in the block up to and including this transaction.
     pub cumulative_gas_used: u64,
-    /// Logs in the order of their emission.
+    /// The logs, in the order in which they were emitted.
     pub logs: Vec<Log>,
 }
 
 impl Receipt {
-    /// Whether the transaction succeeded. Before Byzantium a receipt does not tell, and this is true.
+    /// Returns whether the transaction succeeded. Receipts before Byzantium have no status and return `true`.
     pub const fn success(&self) -> bool {
         self.status.coerce_status()
     }
 
-    /// With its bloom filter, as alloy's RPC types hold it.
+    /// Converts the receipt to alloy's envelope type, computing its bloom filter.
     pub fn into_envelope(self) -> ReceiptEnvelope {
         let logs_bloom = self.bloom();
         let receipt = alloy_consensus::Receipt {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn every_type_and_status_survives_both_encodings_and_matches_the_envelope() {
+    fn all_types_round_trip_and_match_the_envelope_encoding() {
         for tx_type in [TxType::Legacy, TxType::Eip2930, TxType::Eip1559, TxType::Eip4844, TxType::Eip7702] {
             for status in [false.into(), true.into(), B256::repeat_byte(9).into()] {
                 let original = receipt(tx_type, status);
@@ -188,9 +188,9 @@ mod tests {
     }
 
     #[test]
-    fn bytes_after_the_last_field_are_refused() {
+    fn rejects_trailing_bytes() {
         let mut bytes = receipt(TxType::Legacy, true.into()).into_with_bloom().encoded_2718();
-        bytes[2] += 1; // one byte more in the list
+        bytes[2] += 1; // Extend the list by one byte.
         bytes.push(0);
         assert!(ReceiptWithBloom::<Receipt>::decode_2718(&mut &bytes[..]).is_err());
     }

@@ -1,4 +1,4 @@
-//! [`RecentBlocks`]: the newest blocks with their receipts, in memory.
+//! Defines [`RecentBlocks`], an in-memory cache of the latest blocks and their receipts.
 use crate::{ExecutedBlock, Receipt, RecoveredBlock, Transaction};
 use alloy_consensus::InMemorySize;
 use alloy_primitives::U256;
@@ -9,18 +9,18 @@ use std::{
     sync::Arc,
 };
 
-/// Memory for recent blocks. Some 60,000 plain transfers with their receipts.
+/// The maximum size of the cache. It fits about 60,000 plain transfers with their receipts.
 const RECENT_BYTES_MAX: usize = 32 << 20;
-/// Recent blocks, however small.
+/// The maximum number of cached blocks.
 const RECENT_BLOCKS_MAX: usize = 1024;
 
-/// One block with its receipts.
+/// A cached block with its receipts.
 #[derive(Debug)]
 pub(crate) struct RecentBlock {
     pub(crate) block: Arc<RecoveredBlock>,
     pub(crate) receipts: Arc<Vec<Receipt>>,
     pub(crate) total_difficulty: U256,
-    /// Logs in the block before each transaction.
+    /// For each transaction, the number of logs emitted by earlier transactions in the block.
     logs_before: Vec<u64>,
     bytes: usize,
 }
@@ -42,7 +42,7 @@ impl RecentBlock {
         }
     }
 
-    /// The receipt of transaction `index`, gas used before it, logs before it.
+    /// Returns the receipt of transaction `index`, followed by the gas used and the number of logs before it.
     pub(crate) fn receipt(&self, index: usize) -> Option<(Receipt, u64, u64)> {
         let receipt = self.receipts.get(index)?;
         let gas_before = match index.checked_sub(1) {
@@ -67,14 +67,14 @@ fn receipts_bytes(receipts: &[Receipt]) -> usize {
     logs.chain([size_of_val(receipts)]).sum()
 }
 
-/// The newest blocks, bounded by count and bytes; the newest one always stays.
+/// A cache of the latest blocks, bounded by count and size. The newest block is never evicted.
 #[derive(Debug, Default)]
 pub(crate) struct RecentBlocks {
-    blocks: RwLock<Held>,
+    blocks: RwLock<CachedBlocks>,
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct CachedBlocks {
     by_number: BTreeMap<u64, Arc<RecentBlock>>,
     bytes: usize,
 }
@@ -85,23 +85,25 @@ impl RecentBlocks {
     }
 
     pub(crate) fn insert(&self, block: RecentBlock) {
-        let mut held = self.blocks.write();
-        held.bytes = held.bytes.saturating_add(block.bytes);
-        if let Some(replaced) = held.by_number.insert(block.block.number(), Arc::new(block)) {
-            held.bytes = held.bytes.saturating_sub(replaced.bytes);
+        let mut cached = self.blocks.write();
+        cached.bytes = cached.bytes.saturating_add(block.bytes);
+        if let Some(replaced) = cached.by_number.insert(block.block.number(), Arc::new(block)) {
+            cached.bytes = cached.bytes.saturating_sub(replaced.bytes);
         }
-        while held.by_number.len() > 1 && (held.bytes > RECENT_BYTES_MAX || held.by_number.len() > RECENT_BLOCKS_MAX) {
-            if let Some((_, oldest)) = held.by_number.pop_first() {
-                held.bytes = held.bytes.saturating_sub(oldest.bytes);
+        while cached.by_number.len() > 1
+            && (cached.bytes > RECENT_BYTES_MAX || cached.by_number.len() > RECENT_BLOCKS_MAX)
+        {
+            if let Some((_, oldest)) = cached.by_number.pop_first() {
+                cached.bytes = cached.bytes.saturating_sub(oldest.bytes);
             }
         }
     }
 
-    /// Forgets blocks above `number`.
+    /// Removes the blocks above `number`.
     pub(crate) fn truncate(&self, number: u64) {
-        let mut held = self.blocks.write();
-        let removed = held.by_number.split_off(&number.saturating_add(1));
-        held.bytes = held.bytes.saturating_sub(removed.values().map(|block| block.bytes).sum());
+        let mut cached = self.blocks.write();
+        let removed = cached.by_number.split_off(&number.saturating_add(1));
+        cached.bytes = cached.bytes.saturating_sub(removed.values().map(|block| block.bytes).sum());
     }
 }
 
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn old_blocks_give_way_to_new_ones_by_bytes_and_by_count() {
+    fn evicts_old_blocks_by_size_and_count() {
         let recent = RecentBlocks::default();
         for number in 0..10 {
             recent.insert(block(number, 4 << 20));
@@ -139,7 +141,7 @@ mod tests {
         assert!(recent.get(9).is_some() && recent.get(7).is_some());
         assert!(recent.get(5).is_none());
         recent.insert(block(10, 40 << 20));
-        assert!(recent.get(10).is_some(), "the newest stays, however big");
+        assert!(recent.get(10).is_some(), "the newest block is cached regardless of its size");
         assert!(recent.get(9).is_none());
 
         let recent = RecentBlocks::default();
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_comes_with_the_gas_and_logs_before_it() {
+    fn receipt_includes_preceding_gas_and_log_count() {
         let block = block(1, 0);
         assert_eq!(block.receipt(0).map(|(_, gas, logs)| (gas, logs)), Some((0, 0)));
         assert_eq!(block.receipt(1).map(|(_, gas, logs)| (gas, logs)), Some((1, 2)));

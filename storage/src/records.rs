@@ -1,27 +1,27 @@
-//! What the database answers: one [`Record`], or [`Records`] in order.
+//! The results of database reads: a single [`Record`] or an ordered [`RecordIterator`].
 use crate::{columns::Column, memory_disk::MemoryDisk};
 use alloy_primitives::Bytes;
 use rocksdb::{DBPinnableSlice, DBRawIterator};
 use std::ops::{Bound, Deref};
 
-/// The bytes of one record.
+/// The value of one record.
 pub(crate) enum Record<'a> {
-    /// In RocksDB's cache.
+    /// A value pinned in RocksDB's cache.
     Rocks(DBPinnableSlice<'a>),
-    /// In memory.
+    /// A value from a [`MemoryDisk`].
     Memory(Bytes),
 }
 
-/// A place among the records of one column, below a bound.
-pub(crate) enum Records<'a> {
-    /// RocksDB's iterator: sees the database as it was when it was made.
+/// An iterator over the records of one column, with an optional upper bound.
+pub(crate) enum RecordIterator<'a> {
+    /// A RocksDB iterator, which sees the database as of its creation.
     Rocks(DBRawIterator<'a>),
-    /// Sees what is there when it moves; nothing else writes meanwhile.
-    Memory(MemoryRecords),
+    /// An in-memory iterator, which sees the current data. Simulations have no concurrent writers.
+    Memory(MemoryIterator),
 }
 
-/// A place among records in memory.
-pub(crate) struct MemoryRecords {
+/// An iterator over the records of a [`MemoryDisk`].
+pub(crate) struct MemoryIterator {
     pub(crate) disk: MemoryDisk,
     pub(crate) column: Column,
     pub(crate) end: Option<Vec<u8>>,
@@ -45,8 +45,8 @@ impl AsRef<[u8]> for Record<'_> {
     }
 }
 
-impl Records<'_> {
-    /// To the first record whose key is not below `key`.
+impl RecordIterator<'_> {
+    /// Moves to the first record at or after `key`.
     pub(crate) fn seek(&mut self, key: impl AsRef<[u8]>) {
         match self {
             Self::Rocks(records) => records.seek(key),
@@ -54,7 +54,7 @@ impl Records<'_> {
         }
     }
 
-    /// To the last record whose key is not above `key`.
+    /// Moves to the last record at or before `key`.
     pub(crate) fn seek_for_prev(&mut self, key: impl AsRef<[u8]>) {
         match self {
             Self::Rocks(records) => records.seek_for_prev(key),
@@ -62,7 +62,7 @@ impl Records<'_> {
         }
     }
 
-    /// To the next record.
+    /// Moves to the next record.
     pub(crate) fn next(&mut self) {
         match self {
             Self::Rocks(records) => records.next(),
@@ -74,7 +74,7 @@ impl Records<'_> {
         }
     }
 
-    /// Whether there is a record here.
+    /// Returns whether the iterator points to a record.
     pub(crate) fn valid(&self) -> bool {
         match self {
             Self::Rocks(records) => records.valid(),
@@ -82,7 +82,7 @@ impl Records<'_> {
         }
     }
 
-    /// Key of the record here.
+    /// Returns the current key.
     pub(crate) fn key(&self) -> Option<&[u8]> {
         match self {
             Self::Rocks(records) => records.key(),
@@ -90,7 +90,7 @@ impl Records<'_> {
         }
     }
 
-    /// Key and value of the record here.
+    /// Returns the current key and value.
     pub(crate) fn item(&self) -> Option<(&[u8], &[u8])> {
         match self {
             Self::Rocks(records) => records.item(),
@@ -98,7 +98,7 @@ impl Records<'_> {
         }
     }
 
-    /// An end may be an error: to be asked when there is no further record.
+    /// Returns the error that ended the iteration, if any. Callers must check it once no record remains.
     pub(crate) fn status(&self) -> Result<(), rocksdb::Error> {
         match self {
             Self::Rocks(records) => records.status(),
@@ -107,7 +107,7 @@ impl Records<'_> {
     }
 }
 
-impl MemoryRecords {
+impl MemoryIterator {
     fn seek(&mut self, from: Bound<&[u8]>) {
         self.at = self.disk.first_from(self.column, from, self.end.as_deref());
     }

@@ -1,43 +1,44 @@
-//! Beside the blocks: their commit certificates, where the validator set changes, and equivocations.
+//! Consensus data stored alongside blocks: commit certificates, validator set changes and equivocation evidence.
 //!
-//! Certificates and equivocations are opaque here. Changes of the set follow from the blocks: whoever adds a block, adds them.
+//! This crate treats certificates and evidence as opaque bytes. Validator set changes are derived from the headers and
+//! written with their blocks.
 use crate::{
     ExecutedBlock, Storage, StorageError,
-    backend::{Batch, Purpose},
-    codec::{Cursor, key::block_key},
+    backend::{DatabaseBatch, ReadPattern},
+    codec::{RecordCursor, key::block_key},
     columns::Column,
     directory::Store,
 };
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, keccak256};
 
-/// Equivocations that are kept for one height: two for each validator of the largest set. Whoever signs twice can
-/// sign a thousand times; more proofs of it prove no more.
+/// The maximum number of equivocations stored per height: two for each validator of the largest set. A faulty validator
+/// can sign any number of conflicting messages, and additional evidence adds no information.
 pub const EQUIVOCATIONS_PER_HEIGHT_MAX: usize = 256;
 
-/// A block after which other validators decide.
+/// A block that changes the validator set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatorChange {
-    /// The block, decided by the old set.
+    /// The number of the block, which the old set decided.
     pub number: u64,
-    /// The encoded set that decides the next one.
+    /// The encoded set that decides the next block.
     pub next_validators: Bytes,
 }
 
-/// A stored proof that a validator broke the rules.
+/// Stored evidence that a validator signed conflicting messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredEquivocation {
-    /// Height at which it did.
+    /// The height of the equivocation.
     pub height: u64,
-    /// The proof.
+    /// The encoded evidence.
     pub proof: Bytes,
 }
 
 impl Storage {
-    /// The commit certificate of a block; `None` if the block is unknown or was stored without one.
+    /// Returns the commit certificate of a block, or `None` if the block is unknown or was stored without one.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn certificate(&self, number: u64) -> Result<Option<Bytes>, StorageError> {
         if number > self.head().number() {
             return Ok(None);
@@ -46,22 +47,22 @@ impl Storage {
         Ok(record.map(|record| Bytes::copy_from_slice(&record)))
     }
 
-    /// The last change of the validator set at or before block `number`; `None` while the genesis set decides.
+    /// Returns the last validator set change at or before block `number`, or `None` if the genesis set still applies.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the record cannot be read.
     pub fn last_validator_change(&self, number: u64) -> Result<Option<ValidatorChange>, StorageError> {
-        let mut records = self.store().database.records(Column::ValidatorChanges, &[], Purpose::Lookup)?;
+        let mut records = self.store().database.records(Column::ValidatorChanges, &[], ReadPattern::Lookup)?;
         records.seek_for_prev(block_key(number));
         let found = records.item().map(|(key, value)| decode_change(key, value)).transpose()?;
         records.status().map_err(StorageError::database("seek"))?;
         Ok(found)
     }
 
-    /// Changes of the validator set at blocks `first` to `last`, in order, at most `count_max`.
+    /// Returns up to `count_max` validator set changes in blocks `first..=last`, in ascending order.
     ///
     /// # Errors
-    /// A record cannot be read.
+    /// Returns an error if a record cannot be read.
     pub fn validator_changes(
         &self,
         first: u64,
@@ -69,7 +70,7 @@ impl Storage {
         count_max: usize,
     ) -> Result<Vec<ValidatorChange>, StorageError> {
         let last = last.min(self.head().number());
-        let mut records = self.store().database.records(Column::ValidatorChanges, &[], Purpose::Lookup)?;
+        let mut records = self.store().database.records(Column::ValidatorChanges, &[], ReadPattern::Lookup)?;
         records.seek(block_key(first));
         let mut changes = Vec::new();
         while let Some((key, value)) = records.item().filter(|_| changes.len() < count_max) {
@@ -84,13 +85,13 @@ impl Storage {
         Ok(changes)
     }
 
-    /// Puts these in the place of all changes of the validator set, durably: a record that did not follow its blocks.
+    /// Durably replaces all validator set changes, to repair records that do not match their blocks.
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns the same errors as [`Self::commit`].
     pub fn replace_validator_changes(&self, changes: &[ValidatorChange]) -> Result<(), StorageError> {
         let store = self.store();
-        let _one_at_a_time = store.committing.lock();
+        let _guard = store.committing.lock();
         let database = &store.database;
         let mut batch = database.batch();
         let mut stored = Vec::new();
@@ -107,23 +108,23 @@ impl Storage {
         database.write(batch, true)
     }
 
-    /// Keeps a proof, durably. Answers whether it is new: not one that is kept already, nor one too many for its height
-    /// ([`EQUIVOCATIONS_PER_HEIGHT_MAX`]).
+    /// Durably stores evidence. Returns `false` if it is a duplicate or its height already has
+    /// [`EQUIVOCATIONS_PER_HEIGHT_MAX`] entries.
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns the same errors as [`Self::commit`].
     pub fn add_equivocation(&self, height: u64, proof: &[u8]) -> Result<bool, StorageError> {
         let store = self.store();
-        // Counting and writing belong together.
-        let _one_at_a_time = store.committing.lock();
+        // The lock makes the count and the write atomic.
+        let _guard = store.committing.lock();
         let database = &store.database;
-        let mut kept = 0usize;
+        let mut count = 0usize;
         database.for_each(Column::Equivocations, &block_key(height), |_, _| {
-            kept = kept.saturating_add(1);
+            count = count.saturating_add(1);
             Ok(true)
         })?;
         let key = equivocation_key(height, proof);
-        if kept >= EQUIVOCATIONS_PER_HEIGHT_MAX || database.get(Column::Equivocations, &key)?.is_some() {
+        if count >= EQUIVOCATIONS_PER_HEIGHT_MAX || database.get(Column::Equivocations, &key)?.is_some() {
             return Ok(false);
         }
         let mut batch = database.batch();
@@ -132,16 +133,16 @@ impl Storage {
         Ok(true)
     }
 
-    /// Equivocations from height `first` on, lowest height first, at most `count_max`.
+    /// Returns up to `count_max` equivocations at or above height `first`, in ascending order.
     ///
     /// # Errors
-    /// A record cannot be read.
+    /// Returns an error if a record cannot be read.
     pub fn equivocations(&self, first: u64, count_max: usize) -> Result<Vec<StoredEquivocation>, StorageError> {
-        let mut records = self.store().database.records(Column::Equivocations, &[], Purpose::Lookup)?;
+        let mut records = self.store().database.records(Column::Equivocations, &[], ReadPattern::Lookup)?;
         records.seek(block_key(first));
         let mut found = Vec::new();
         while let Some((key, value)) = records.item().filter(|_| found.len() < count_max) {
-            let height = Cursor::new(Column::Equivocations.name(), key).u64()?;
+            let height = RecordCursor::new(Column::Equivocations.name(), key).u64()?;
             found.push(StoredEquivocation { height, proof: Bytes::copy_from_slice(value) });
             records.next();
         }
@@ -150,7 +151,7 @@ impl Storage {
     }
 }
 
-/// The set that decides the block after `executed`, if it is another one than decides `executed`: the parent's header names that.
+/// Returns the validator set for the block after `executed`, if it differs from the set in the parent's header.
 pub(crate) fn validator_change<'a>(
     store: &Store,
     parent: &Header,
@@ -163,15 +164,15 @@ pub(crate) fn validator_change<'a>(
     match &executed.next_validators {
         Some(set) if keccak256(set)[..] == header.extra_data[..] => Ok(Some(set)),
         _ => {
-            let reason = format!("its validator set is not the one of extraData, {}", header.extra_data);
+            let reason = format!("its validator set does not match extraData {}", header.extra_data);
             Err(StorageError::Inconsistent { number: header.number, reason })
         }
     }
 }
 
-/// Adds what stands beside a block to the batch of the block.
+/// Adds a block's certificate and validator set change to `batch`.
 pub(crate) fn put_seal(
-    batch: &mut Batch<'_>,
+    batch: &mut DatabaseBatch<'_>,
     number: u64,
     certificate: Option<&Bytes>,
     next_validators: Option<&Bytes>,
@@ -186,13 +187,13 @@ pub(crate) fn put_seal(
 }
 
 fn decode_change(key: &[u8], value: &[u8]) -> Result<ValidatorChange, StorageError> {
-    let mut cursor = Cursor::new(Column::ValidatorChanges.name(), key);
+    let mut cursor = RecordCursor::new(Column::ValidatorChanges.name(), key);
     let number = cursor.u64()?;
     cursor.end()?;
     Ok(ValidatorChange { number, next_validators: Bytes::copy_from_slice(value) })
 }
 
-/// be8 height, keccak-256 of the proof.
+/// Encodes a be8 height followed by the keccak-256 hash of the evidence.
 fn equivocation_key(height: u64, proof: &[u8]) -> [u8; 40] {
     let mut key = [0; 40];
     key[..8].copy_from_slice(&block_key(height));
@@ -206,7 +207,7 @@ mod tests {
     use alloy_primitives::hex;
 
     #[test]
-    fn an_equivocation_key_has_its_golden_bytes() {
+    fn equivocation_key_matches_golden_bytes() {
         let hash = hex::encode(keccak256(b"proof"));
         assert_eq!(hex::encode(equivocation_key(0x0102, b"proof")), format!("0000000000000102{hash}"));
     }

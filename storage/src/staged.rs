@@ -1,4 +1,4 @@
-//! [`StagedBlocks`]: blocks that are executed one on another, and then committed with one sync.
+//! Defines [`StagedBlocks`], which commits several consecutive blocks with one sync.
 use crate::{
     ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError,
     commit::{check_block, commit},
@@ -8,10 +8,11 @@ use crate::{
 use alloy_primitives::Bytes;
 use std::sync::Arc;
 
-/// Blocks of one commit: as many as may have unwritten state.
+/// The maximum number of blocks per commit, which equals the capacity of the background writer's queue.
 pub const STAGED_BLOCKS_MAX: usize = UNWRITTEN_BLOCKS_MAX;
 
-/// Certified blocks after the head. Until [`Self::commit`] nothing is written, and only [`Self::view`] sees them.
+/// A sequence of certified blocks on top of the head. Until [`Self::commit`], they are not written and are only visible
+/// through [`Self::view`].
 pub struct StagedBlocks {
     storage: Storage,
     tip: Arc<Tip>,
@@ -20,34 +21,38 @@ pub struct StagedBlocks {
 }
 
 impl StagedBlocks {
-    /// None yet, on the head of `storage`.
+    /// Creates an empty sequence on top of the head of `storage`.
     pub fn new(storage: &Storage) -> Self {
         Self { storage: storage.clone(), tip: storage.store().tip(), blocks: Vec::new(), state_bytes: 0 }
     }
 
-    /// The parent of the next block.
+    /// Returns the parent of the next block.
     pub fn head(&self) -> &RecoveredBlock {
         &self.tip.head
     }
 
-    /// The state after [`Self::head`].
+    /// Returns the state after [`Self::head`].
     pub fn view(&self) -> StateView {
         StateView::new(self.storage.store().clone(), self.tip.clone(), self.tip.state_number, self.tip.state_root)
     }
 
-    /// Whether the limit on blocks, or on the memory of their state, is reached.
+    /// Returns whether the limit on the number of blocks or on the size of their state has been reached.
     pub fn is_full(&self) -> bool {
         self.blocks.len() >= STAGED_BLOCKS_MAX || self.state_bytes >= GROUP_BYTES_MAX
     }
 
-    /// Adds the child of [`Self::head`].
+    /// Adds a child of [`Self::head`].
     ///
     /// # Errors
-    /// [`StorageError::Inconsistent`] if [`Self::is_full`]; as [`Storage::commit`] if the block does not follow.
+    /// Returns [`StorageError::Inconsistent`] if [`Self::is_full`], and the same errors as [`Storage::commit`] for an
+    /// invalid block.
     pub fn push(&mut self, executed: ExecutedBlock, certificate: Bytes) -> Result<(), StorageError> {
         let number = executed.block.number();
         if self.is_full() {
-            return Err(StorageError::Inconsistent { number, reason: "too much is staged: commit that first".into() });
+            return Err(StorageError::Inconsistent {
+                number,
+                reason: "the staging limit is reached; commit first".into(),
+            });
         }
         check_block(&executed, &self.tip)?;
         let mut tip = self.tip.with_state(executed.block.clone(), executed.state.clone());
@@ -58,10 +63,10 @@ impl StagedBlocks {
         Ok(())
     }
 
-    /// Makes all blocks durable in one write and one sync, then visible. Returns them in order.
+    /// Makes all blocks durable with one write and one sync, publishes them, and returns them in order.
     ///
     /// # Errors
-    /// As [`Storage::commit`].
+    /// Returns the same errors as [`Storage::commit`].
     pub fn commit(self) -> Result<Vec<ExecutedBlock>, StorageError> {
         commit(self.storage.store(), &self.blocks, true)?;
         Ok(self.blocks.into_iter().map(|(executed, _)| executed).collect())

@@ -1,7 +1,7 @@
-//! [`Storage`]: one data directory.
+//! Defines [`Storage`], the handle to a data directory.
 use crate::{
     ExecutedBlock, HistoryMode, MemoryDisk, RecoveredBlock, StateView, StorageError, StorageOptions, directory::Store,
-    writer::Writer,
+    writer::BackgroundWriter,
 };
 use alloy_primitives::B256;
 use crossbeam_channel::{Receiver, bounded};
@@ -12,29 +12,29 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-/// Blocks that a subscriber may be behind. One that is further behind is dropped: its channel closes.
+/// The maximum number of blocks by which a subscriber may lag before its channel is closed.
 pub const SUBSCRIBER_BLOCKS_MAX: usize = 1024;
 
-/// One data directory, opened by one process. Clones share it.
+/// A handle to an open data directory. Clones share the same database.
 ///
-/// When the last clone goes, the state that is still unwritten is written; the directory is free when the last
-/// [`StateView`] is gone as well.
+/// Dropping the last clone writes any unwritten state and joins the background writer. The database closes, and its
+/// lock is released, once every [`StateView`] and [`crate::HeldState`] has been dropped as well.
 #[derive(Clone)]
 pub struct Storage {
-    pub(crate) handle: Arc<Handle>,
+    pub(crate) handle: Arc<StorageHandle>,
 }
 
-/// What ends with the last clone.
-pub(crate) struct Handle {
+/// The resources that are released when the last [`Storage`] clone is dropped.
+pub(crate) struct StorageHandle {
     pub(crate) store: Arc<Store>,
-    /// `None` if opened for reading only, or in memory.
-    writer: Option<Writer>,
+    /// The background writer, or `None` for read-only and in-memory storage.
+    writer: Option<BackgroundWriter>,
 }
 
-impl Drop for Handle {
+impl Drop for StorageHandle {
     fn drop(&mut self) {
         if self.writer.take().is_some() && self.store.database.failure().is_none() {
-            let _ = self.store.database.sync(); // recorded as failure; the blocks are durable anyway
+            let _ = self.store.database.sync(); // A failure is logged, and the blocks are already durable.
         }
     }
 }
@@ -46,38 +46,43 @@ impl fmt::Debug for Storage {
 }
 
 impl Storage {
-    /// Opens or creates the directory, writes the genesis state into a new one, checks that an old one is of this
-    /// chain and of a format this version reads. The state may lag behind the head after a crash: see
-    /// [`Self::blocks_to_replay`].
+    /// Opens or creates a data directory.
+    ///
+    /// A new directory is initialized with the genesis state. An existing one must belong to this chain and have a
+    /// supported format. After a crash the state may lag behind the head; see [`Self::blocks_to_replay`].
     ///
     /// # Errors
-    /// [`StorageError::DataDirectoryInUse`], [`StorageError::WrongChain`], [`StorageError::NewerFormat`],
-    /// [`StorageError::NoDatabase`] (reading only), [`StorageError::GenesisState`], [`StorageError::Directory`],
-    /// [`StorageError::Damaged`] if what is there contradicts itself or has lost blocks, [`StorageError::Database`].
+    /// - [`StorageError::DataDirectoryInUse`] if another process holds the lock.
+    /// - [`StorageError::WrongChain`], [`StorageError::NewerFormat`] or [`StorageError::GenesisState`] if the directory
+    ///   or the genesis is incompatible.
+    /// - [`StorageError::NoDatabase`] if a directory opened read-only has no database.
+    /// - [`StorageError::Corrupt`] if the database is inconsistent or has lost durable blocks.
+    /// - [`StorageError::Directory`] or [`StorageError::Database`] for I/O errors.
     pub fn open(dir: &Path, spec: &ChainSpec, options: StorageOptions) -> Result<Self, StorageError> {
         let store = Arc::new(crate::open::open(dir, spec, options)?);
         let writer = match store.options.read_only {
             true => None,
-            false => Some(Writer::start(store.clone())?),
+            false => Some(BackgroundWriter::start(store.clone())?),
         };
-        Ok(Self { handle: Arc::new(Handle { store, writer }) })
+        Ok(Self { handle: Arc::new(StorageHandle { store, writer }) })
     }
 
-    /// Opens a disk in memory, for simulations: all of this crate but RocksDB, and without a thread of its own. The
-    /// state is written when [`Self::write_state`] is called, when too much is unwritten, and by [`Self::sync`]. A drop
-    /// writes nothing: it is a crash.
+    /// Opens an in-memory disk for simulations, without RocksDB or a background thread.
+    ///
+    /// State is written by [`Self::write_state`] and [`Self::sync`], and when the queue is full. Dropping the storage
+    /// writes nothing, which simulates a crash.
     ///
     /// # Errors
-    /// As [`Self::open`], but for those of directories.
+    /// Returns the same errors as [`Self::open`], except for those of the file system.
     pub fn open_in_memory(disk: &MemoryDisk, spec: &ChainSpec, options: StorageOptions) -> Result<Self, StorageError> {
         let store = Arc::new(crate::open::open_in_memory(disk, spec, options)?);
-        Ok(Self { handle: Arc::new(Handle { store, writer: None }) })
+        Ok(Self { handle: Arc::new(StorageHandle { store, writer: None }) })
     }
 
-    /// In memory only: one turn of what is the background writer's work elsewhere. False if there is nothing to write.
+    /// Runs one step of the background writer on in-memory storage. Returns `false` if there was nothing to write.
     ///
     /// # Errors
-    /// A write failed, which is fatal.
+    /// Returns a fatal error if the write fails.
     pub fn write_state(&self) -> Result<bool, StorageError> {
         crate::writer::write_oldest(self.store())
     }
@@ -86,23 +91,24 @@ impl Storage {
         &self.handle.store
     }
 
-    /// The newest block.
+    /// Returns the latest block.
     pub fn head(&self) -> Arc<RecoveredBlock> {
         self.store().tip.read().head.clone()
     }
 
-    /// State at the head; while blocks are to be replayed, the newest state there is.
+    /// Returns the state at the head, or the latest available state while blocks remain to be replayed.
     pub fn latest_view(&self) -> StateView {
         let tip = self.store().tip();
         let (number, root) = (tip.state_number, tip.state_root);
         StateView::new(self.store().clone(), tip, number, root)
     }
 
-    /// State after block `number`.
+    /// Returns the state after block `number`.
     ///
     /// # Errors
-    /// [`StorageError::UnknownBlock`] above the head, [`StorageError::Pruned`] below the history window,
-    /// [`StorageError::ReplayPending`] if that state is not executed again yet; a record cannot be read.
+    /// Returns [`StorageError::UnknownBlock`] above the head, [`StorageError::Pruned`] below the history window,
+    /// [`StorageError::ReplayPending`] if the block has not been replayed yet, or another error if a record cannot be
+    /// read.
     pub fn view_at(&self, number: u64) -> Result<StateView, StorageError> {
         let store = self.store();
         let tip = store.tip();
@@ -113,7 +119,7 @@ impl Storage {
             let (first, last) = (tip.state_number.saturating_add(1), tip.head.number());
             return Err(StorageError::ReplayPending { first, last });
         }
-        store.check_kept(number)?;
+        store.check_state_retained(number)?;
         let root = if number == tip.state_number {
             tip.state_root
         } else if let Some(layer) = tip.layer(number) {
@@ -124,62 +130,65 @@ impl Storage {
         Ok(StateView::new(store.clone(), tip, number, root))
     }
 
-    /// First block whose state is kept.
+    /// Returns the first block whose state is retained.
     pub fn first_state(&self) -> u64 {
         self.store().first_state.load(Ordering::SeqCst)
     }
 
-    /// First block after the genesis that is kept with its transactions and receipts; 0: all are. The others were let go
-    /// ([`StorageOptions::blocks_kept`](crate::StorageOptions)), or are older than the snapshot that the directory began with.
+    /// Returns the first block after genesis that is retained with its transactions and receipts, or 0 if all are.
+    ///
+    /// Earlier blocks were pruned (see [`StorageOptions::blocks_kept`](crate::StorageOptions)) or precede the snapshot
+    /// from which the directory was restored.
     pub fn first_block(&self) -> u64 {
         self.store().first_block()
     }
 
-    /// How much historical state is kept.
+    /// Returns the retention policy for historical state.
     pub fn history(&self) -> HistoryMode {
         self.store().options.history
     }
 
-    /// Hash of block 0.
+    /// Returns the hash of the genesis block.
     pub fn genesis_hash(&self) -> B256 {
         self.store().genesis_hash
     }
 
-    /// Gets every block that `commit` makes visible from now on, in order. The channel closes if its reader is more than
-    /// [`SUBSCRIBER_BLOCKS_MAX`] blocks behind: read on from the head, then subscribe again.
+    /// Returns a channel that receives every subsequently committed block, in order.
+    ///
+    /// The channel closes if the receiver lags by more than [`SUBSCRIBER_BLOCKS_MAX`] blocks. The receiver should then
+    /// catch up from storage and subscribe again.
     pub fn subscribe(&self) -> Receiver<ExecutedBlock> {
         let (sender, receiver) = bounded(SUBSCRIBER_BLOCKS_MAX);
         self.store().committing.lock().subscribers.push(sender);
         receiver
     }
 
-    /// Why storage has stopped, if it has: a write or a sync failed, and every later one is refused.
+    /// Returns the reason if a write or sync has failed, in which case all further writes are rejected.
     pub fn failure(&self) -> Option<String> {
         self.store().database.failure()
     }
 
-    /// Gets one message, the reason, when storage stops: the node must end then.
+    /// Returns a channel that receives the reason when storage fails. The node must then shut down.
     pub fn watch_failure(&self) -> Receiver<String> {
         self.store().database.watch_failure()
     }
 
-    /// Point reads and scans, and records written, since the directory was opened.
+    /// Returns the number of reads (point lookups and iterators) and of records written since opening.
     pub fn io_counts(&self) -> (u64, u64) {
         self.store().database.io_counts()
     }
 
-    /// Writes memtables to files, and waits until RocksDB has nothing left to compact: what is measured then is not what
-    /// came before. For benchmarks.
+    /// Flushes the memtables and waits for all compactions, so that earlier writes do not distort a benchmark.
     ///
     /// # Errors
-    /// [`StorageError::Database`]
+    /// Returns [`StorageError::Database`] if RocksDB fails.
     #[doc(hidden)]
-    pub fn settle(&self) -> Result<(), StorageError> {
-        self.store().database.settle()
+    pub fn flush_and_compact(&self) -> Result<(), StorageError> {
+        self.store().database.flush_and_compact()
     }
 
-    /// Holds the background writer back, or lets it go on. While it is held back, a drop leaves the state behind the head,
-    /// as a crash would. For tests.
+    /// Pauses or resumes the background writer in tests. Dropping the storage while it is paused leaves the state
+    /// behind the head, as a crash would.
     #[doc(hidden)]
     pub fn pause_background_writer(&self, paused: bool) {
         self.store().queue.pause(paused);
@@ -191,7 +200,7 @@ mod tests {
     use super::*;
     use crate::{
         Block, StateUpdate,
-        witness::{HeadNotes, Witness},
+        durable_head::{DurableHeadFile, DurableHeadMarker},
     };
 
     fn storage() -> (tempfile::TempDir, Storage) {
@@ -213,24 +222,24 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failed_write_everything_is_refused_and_reading_goes_on() {
+    fn failed_write_rejects_further_writes_but_allows_reads() {
         let (_dir, storage) = storage();
         let before = storage.watch_failure();
         assert_eq!(storage.failure(), None);
         storage.store().database.fail("the disk is gone".into());
-        storage.store().database.fail("and then something else".into());
+        storage.store().database.fail("a later failure".into());
 
         assert_eq!(storage.failure().as_deref(), Some("the disk is gone"));
         assert_eq!(before.try_recv().as_deref(), Ok("the disk is gone"));
         assert_eq!(storage.watch_failure().try_recv().as_deref(), Ok("the disk is gone"));
-        let refused = [
+        let rejected = [
             storage.commit(block()),
             storage.commit_unsynced(block(), None),
             storage.sync(),
             storage.unwind(0),
             storage.prune_history(1).map(|_| ()),
         ];
-        for result in refused {
+        for result in rejected {
             assert!(matches!(result, Err(StorageError::Stopped { .. })), "{result:?}");
         }
         assert_eq!(storage.head().number(), 0);
@@ -238,16 +247,17 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_cannot_be_noted_is_a_write_that_failed() {
+    fn failure_to_record_the_durable_head_is_fatal() {
         let (dir, storage) = storage();
-        storage.store().committing.lock().notes = HeadNotes::File(Witness::that_fails(dir.path()));
+        storage.store().committing.lock().head_marker =
+            DurableHeadMarker::File(DurableHeadFile::unwritable(dir.path()));
         let error = storage.sync().unwrap_err();
         assert!(matches!(error, StorageError::Stopped { .. }) && error.is_fatal(), "{error}");
         assert!(storage.failure().is_some());
     }
 
     #[test]
-    fn who_waits_for_the_background_writer_is_told_that_it_has_stopped() {
+    fn waiting_for_the_background_writer_fails_when_storage_stops() {
         let (_dir, storage) = storage();
         storage.pause_background_writer(true);
         storage.store().queue.push(Arc::default());

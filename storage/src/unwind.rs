@@ -1,7 +1,8 @@
-//! Taking blocks back: for imports of chains with side branches, and for conformance tests. Pervade itself never reorganises.
+//! Unwinds blocks, for importing chains with side branches and for conformance tests. A Pervade network never
+//! reorganizes.
 use crate::{
     Storage, StorageError,
-    backend::{Batch, Database},
+    backend::{Database, DatabaseBatch},
     blocks::{read_block, read_receipts},
     codec::{
         block::decode_header_prefix,
@@ -10,7 +11,7 @@ use crate::{
         meta,
     },
     columns::Column,
-    commit::note,
+    commit::record_durable_head,
     directory::Store,
     history, log_index, observations,
     open::read_tip,
@@ -18,12 +19,11 @@ use crate::{
 use std::sync::{Arc, atomic::Ordering};
 
 impl Storage {
-    /// Takes blocks above `number` back, state included. Inside the history window. Views of removed blocks must not be
-    /// used any more.
+    /// Removes the blocks above `number` and reverts their state. Views of removed blocks must not be used afterward.
     ///
     /// # Errors
-    /// [`StorageError::UnknownBlock`] above the head, [`StorageError::Pruned`] below the window,
-    /// [`StorageError::ReplayPending`] after a crash: nothing has changed. Others are fatal.
+    /// Returns [`StorageError::UnknownBlock`] above the head, [`StorageError::Pruned`] below the history window, or
+    /// [`StorageError::ReplayPending`] after a crash, without changing anything. Other errors are fatal.
     pub fn unwind(&self, number: u64) -> Result<(), StorageError> {
         let store = &**self.store();
         let mut committing = store.committing.lock();
@@ -36,15 +36,15 @@ impl Storage {
             return Err(StorageError::ReplayPending { first, last });
         }
         store.queue.wait_until_empty(store)?;
-        store.check_kept(number)?;
+        store.check_state_retained(number)?;
         if number == head {
             return Ok(());
         }
 
-        // The witness goes back first: it must never be ahead of the database.
+        // Rewind the durable-head marker first, because it must never be ahead of the database.
         let hash = store.block_hash(number)?.ok_or(StorageError::UnknownBlock { number })?;
-        note(store, &mut committing, number, &hash)?;
-        committing.notes.sync().inspect_err(|error| store.database.fail(error.to_string()))?;
+        record_durable_head(store, &mut committing, number, &hash)?;
+        committing.head_marker.sync().inspect_err(|error| store.database.fail(error.to_string()))?;
         store.unwinds.fetch_add(1, Ordering::SeqCst);
         let unwound = unwind(store, number, head);
         store.unwinds.fetch_add(1, Ordering::SeqCst);
@@ -60,7 +60,7 @@ fn unwind(store: &Store, number: u64, head: u64) -> Result<(), StorageError> {
         history::revert_block(database, &mut batch, block)?;
         let parent = block.saturating_sub(1);
         let hash = store.block_hash(parent)?.ok_or(StorageError::UnknownBlock { number: parent })?;
-        delete_content(database, &mut batch, block)?;
+        delete_body(database, &mut batch, block)?;
         delete_header(database, &mut batch, block)?;
         batch.delete(Column::ValidatorChanges, &block_key(block))?;
         batch.put(Column::Meta, meta::HEAD, &meta::encode_head(parent, &hash))?;
@@ -74,8 +74,8 @@ fn unwind(store: &Store, number: u64, head: u64) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Adds to `batch` what takes away transactions and receipts of a block, and what finds them.
-pub(crate) fn delete_content(database: &Database, batch: &mut Batch<'_>, number: u64) -> Result<(), StorageError> {
+/// Adds to `batch` the deletion of a block's body, transactions, receipts and index entries.
+pub(crate) fn delete_body(database: &Database, batch: &mut DatabaseBatch<'_>, number: u64) -> Result<(), StorageError> {
     let Some(block) = read_block(database, number)? else { return Err(StorageError::UnknownBlock { number }) };
     let receipts = read_receipts(database, number)?.unwrap_or_default();
     for log_key in log_index::keys(&receipts) {
@@ -91,8 +91,12 @@ pub(crate) fn delete_content(database: &Database, batch: &mut Batch<'_>, number:
     batch.delete(Column::Bodies, &block_key(number))
 }
 
-/// Adds to `batch` what takes away header and certificate of a block.
-pub(crate) fn delete_header(database: &Database, batch: &mut Batch<'_>, number: u64) -> Result<(), StorageError> {
+/// Adds to `batch` the deletion of a block's header and certificate.
+pub(crate) fn delete_header(
+    database: &Database,
+    batch: &mut DatabaseBatch<'_>,
+    number: u64,
+) -> Result<(), StorageError> {
     let key = block_key(number);
     if let Some(header) = database.get(Column::Headers, &key)? {
         batch.delete(Column::BlockNumbers, decode_header_prefix(&header)?.0.as_slice())?;

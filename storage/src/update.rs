@@ -1,4 +1,4 @@
-//! [`StateUpdate`]: one block's effect on flat state and tries, ready to be written.
+//! Defines [`StateUpdate`], the effect of one block on the flat state and the tries.
 use crate::{
     Account, AccountChange, StateChanges, StateReader, StateView, StorageError,
     codec::{
@@ -13,35 +13,35 @@ use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
 use rayon::prelude::*;
 use std::{collections::BTreeMap, mem::size_of_val};
 
-/// Accounts that one task of the thread pool takes at least: below that, handing over costs more than the work.
+/// The minimum number of accounts per thread pool task. Smaller tasks cost more to dispatch than to run.
 const ACCOUNTS_PER_TASK_MIN: usize = 128;
 
-/// One block's effect on flat state and tries, with what was there before.
+/// The effect of one block on the flat state and the tries, including the previous values.
 ///
-/// Computed from [`StateChanges`] by [`StateView::update`]; a layer over the database until it is written.
+/// [`StateView::update`] computes it from [`StateChanges`]. It serves as an in-memory layer until it is written.
 #[derive(Debug, Default)]
 pub struct StateUpdate {
-    /// The block whose effect it is.
+    /// The block number.
     pub number: u64,
-    /// State root before the block.
+    /// The state root before the block.
     pub parent_root: B256,
-    /// State root after the block.
+    /// The state root after the block.
     pub state_root: B256,
-    /// Ascending by address.
+    /// The changed accounts, ordered by address.
     pub(crate) accounts: Vec<AccountDiff>,
-    /// Ascending by address.
+    /// The changed storage, ordered by address.
     pub(crate) storages: Vec<StorageDiff>,
-    /// Ascending by path.
+    /// The changed account trie nodes, ordered by path.
     pub(crate) account_nodes: Vec<NodeChange>,
-    /// New code.
+    /// The new contract code, by hash.
     pub(crate) code: BTreeMap<B256, Bytes>,
-    /// What precompiles keep by hash, and which slots name it.
+    /// The new blobs and changed blob references.
     pub(crate) content: ContentDiff,
-    /// keccak(address) -> place in `storages`.
+    /// The index into `storages` for each hashed address.
     owners: B256Map<usize>,
 }
 
-/// An account before and after.
+/// An account before and after a block.
 #[derive(Debug)]
 pub(crate) struct AccountDiff {
     pub(crate) address: Address,
@@ -49,48 +49,48 @@ pub(crate) struct AccountDiff {
     pub(crate) after: Option<Account>,
 }
 
-/// An account's slots and storage trie before and after.
+/// An account's slots and storage trie before and after a block.
 #[derive(Debug)]
 pub(crate) struct StorageDiff {
     pub(crate) address: Address,
-    /// keccak(address).
+    /// The hashed address.
     pub(crate) owner: B256,
-    /// Slot, value before, value after; ascending by slot. A wipe lists every slot that had a value.
+    /// The key, previous value and new value of each changed slot, ordered by key. A wipe lists every previous slot.
     pub(crate) slots: Vec<(U256, U256, U256)>,
-    /// Ascending by path. A wipe lists every node that was there.
+    /// The changed nodes, ordered by path. A wipe lists every previous node.
     pub(crate) nodes: Vec<NodeChange>,
 }
 
 impl StateUpdate {
-    /// Accounts that the block changed, as they are after it (`None`: gone), ascending by address.
+    /// Returns the changed accounts in address order, each with its new value or `None` if it was deleted.
     pub fn accounts(&self) -> impl ExactSizeIterator<Item = (&Address, Option<&Account>)> {
         self.accounts.iter().map(|diff| (&diff.address, diff.after.as_ref()))
     }
 
-    /// The account after the block; `None`: the block did not change it.
-    pub(crate) fn account(&self, address: &Address) -> Option<Option<Account>> {
+    /// Returns the block's change to an account, if any.
+    pub(crate) fn account(&self, address: &Address) -> Option<&AccountDiff> {
         let index = self.accounts.binary_search_by(|diff| diff.address.cmp(address)).ok()?;
-        self.accounts.get(index).map(|diff| diff.after)
+        self.accounts.get(index)
     }
 
-    /// The slot after the block; `None`: the block did not change it.
+    /// Returns the new value of a slot, or `None` if the block did not change it.
     pub(crate) fn slot(&self, address: &Address, slot: &U256) -> Option<U256> {
         let diff = self.storage(address)?;
         let index = diff.slots.binary_search_by(|(key, ..)| key.cmp(slot)).ok()?;
         diff.slots.get(index).map(|(_, _, after)| *after)
     }
 
-    /// The node after the block; `None`: the block did not change it.
-    pub(crate) fn node(&self, owner: Option<&B256>, path: &Nibbles) -> Option<Option<&Bytes>> {
+    /// Returns the block's change to a trie node, if any.
+    pub(crate) fn node(&self, owner: Option<&B256>, path: &Nibbles) -> Option<&NodeChange> {
         let nodes = match owner {
             None => &self.account_nodes,
             Some(owner) => &self.storages.get(*self.owners.get(owner)?)?.nodes,
         };
         let index = nodes.binary_search_by(|diff| diff.path.cmp(path)).ok()?;
-        nodes.get(index).map(|diff| diff.after.as_ref())
+        nodes.get(index)
     }
 
-    /// Whether the block changed it.
+    /// Returns whether the block changed this key.
     pub(crate) fn changes(&self, key: StateKey<'_>) -> bool {
         match key {
             StateKey::Account(address) => self.account(address).is_some(),
@@ -100,18 +100,18 @@ impl StateUpdate {
         }
     }
 
-    /// What the block did to an account's storage.
+    /// Returns the block's changes to an account's storage.
     pub(crate) fn storage(&self, address: &Address) -> Option<&StorageDiff> {
         let index = self.storages.binary_search_by(|diff| diff.address.cmp(address)).ok()?;
         self.storages.get(index)
     }
 
-    /// What the block did to the storage trie of keccak(address).
+    /// Returns the block's changes to the storage of the account with this hashed address.
     pub(crate) fn storage_of_owner(&self, owner: &B256) -> Option<&StorageDiff> {
         self.storages.get(*self.owners.get(owner)?)
     }
 
-    /// Roughly what it takes in memory.
+    /// Returns the approximate memory usage, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         fn nodes_bytes(nodes: &[NodeChange]) -> usize {
             let content = nodes.iter().flat_map(|node| [&node.before, &node.after]).flatten();
@@ -135,13 +135,13 @@ impl StateUpdate {
 }
 
 impl StateView {
-    /// Applies a child block's changes: new roots, trie nodes and reverse diffs. Writes nothing.
+    /// Computes the new roots, trie nodes and reverse diffs for a child block's changes, without writing anything.
     ///
-    /// Reads only what the changes touch: the accounts and slots named, and the trie nodes on their paths. Storage
-    /// tries are updated in parallel over accounts, then the account trie.
+    /// Only the changed accounts and slots, and the trie nodes on their paths, are read. Storage tries are updated in
+    /// parallel, followed by the account trie.
     ///
     /// # Errors
-    /// A record cannot be read, or the trie lacks a node that another one names.
+    /// Returns an error if a record cannot be read or a referenced trie node is missing.
     pub fn update(&self, changes: &StateChanges) -> Result<StateUpdate, StorageError> {
         let changed: Vec<_> = changes.accounts.iter().collect();
         let diffs: Vec<_> = changed
@@ -233,7 +233,7 @@ fn diff_storage(
 
 type StorageParts = (B256, Vec<(U256, U256, U256)>, Vec<NodeChange>);
 
-/// All slots and nodes go; what the account has afterwards is built from nothing.
+/// Deletes all of an account's slots and nodes, then builds its new storage from scratch.
 fn wipe_storage(
     view: &StateView,
     address: &Address,
@@ -253,8 +253,8 @@ fn wipe_storage(
     let mut nodes: BTreeMap<Nibbles, NodeChange> =
         new_nodes.into_changes().into_iter().map(|change| (change.path, change)).collect();
     for (path, before) in view.nodes_of(owner)? {
-        let gone = || NodeChange { path, before: None, after: None, inner_hash: None };
-        nodes.entry(path).or_insert_with(gone).before = Some(before);
+        let deletion = || NodeChange { path, before: None, after: None, inner_hash: None };
+        nodes.entry(path).or_insert_with(deletion).before = Some(before);
     }
 
     let slots = slots.into_iter().filter(|(_, (before, after))| before != after);
@@ -263,7 +263,7 @@ fn wipe_storage(
     Ok((root_after, slots, nodes))
 }
 
-/// Hashed and sorted, as a trie that is built from nothing wants them; none of them is zero.
+/// Converts nonzero slots to trie leaves, sorted by hashed key.
 fn storage_leaves<'a>(slots: impl Iterator<Item = (&'a U256, &'a U256)>) -> Vec<(B256, Option<Vec<u8>>)> {
     let mut leaves: Vec<_> =
         slots.map(|(slot, value)| (keccak256(B256::from(*slot)), Some(slot_leaf(value)))).collect();

@@ -1,4 +1,4 @@
-//! [`StateView`]: the state at one block, over the layers not yet written and the database.
+//! Defines [`StateView`], which reads the state of one block from the in-memory layers and the database.
 use crate::{
     Account, AccountProof, StateReader, StateUpdate, StorageError,
     codec::{
@@ -8,7 +8,7 @@ use crate::{
     columns::Column,
     content::{self, ContentRef},
     directory::Store,
-    history::{self, Past},
+    history::{self, HistoricalValue},
     overlay::Tip,
     trie::{NodeReader, leaves_from, prove},
 };
@@ -22,36 +22,39 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-/// Slots of an account whose places are looked up by their hashes: more would take too long.
-pub const NAMED_SLOTS_MAX: usize = 65_536;
+/// The maximum number of an account's slots that are scanned to find the preimages of hashed keys.
+pub const SLOT_PREIMAGES_MAX: usize = 65_536;
 
-/// A storage slot as the trie has it.
+/// A storage slot as stored in the trie.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HashedSlot {
-    /// keccak-256 of its place.
+    /// The keccak-256 hash of the slot key.
     pub hash: B256,
-    /// Its place, if it is known.
+    /// The slot key, if its preimage was found.
     pub slot: Option<U256>,
-    /// Its value.
+    /// The slot value.
     pub value: U256,
 }
 
-/// Accounts whose addresses are looked up by their hashes: more would take longer than a second.
-pub const NAMED_ACCOUNTS_MAX: usize = 1_000_000;
+/// The maximum number of accounts that are scanned to find the preimages of hashed addresses. Scanning more would take
+/// over a second.
+pub const ACCOUNT_PREIMAGES_MAX: usize = 1_000_000;
 
-/// An account as the trie has it.
+/// An account as stored in the trie.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HashedAccount {
-    /// keccak-256 of its address.
+    /// The keccak-256 hash of the address.
     pub hash: B256,
-    /// Its address, if it is known.
+    /// The address, if its preimage was found.
     pub address: Option<Address>,
-    /// What it has.
+    /// The account.
     pub account: Account,
 }
 
-/// The state after block `number()`. Stays right while later blocks are committed, as long as the block stays inside the
-/// history window; after that it answers [`StorageError::Pruned`]. Not after [`crate::Storage::unwind`] has removed its block.
+/// A read-only view of the state after one block.
+///
+/// The view stays valid during later commits. Once its block leaves the history window, reads return
+/// [`StorageError::Pruned`]. It must not be used after [`crate::Storage::unwind`] has removed its block.
 #[derive(Clone)]
 pub struct StateView {
     store: Arc<Store>,
@@ -71,20 +74,21 @@ impl StateView {
         Self { store, tip, number, state_root }
     }
 
-    /// The block whose state this is.
+    /// Returns the block number.
     pub const fn number(&self) -> u64 {
         self.number
     }
 
-    /// Root of the state trie.
+    /// Returns the state root.
     pub const fn state_root(&self) -> B256 {
         self.state_root
     }
 
-    /// Merkle proofs of an account and some of its slots (EIP-1186).
+    /// Returns the Merkle proofs of an account and some of its slots (EIP-1186).
     ///
     /// # Errors
-    /// [`StorageError::Pruned`] if the block left the history window; a record cannot be read or is damaged.
+    /// Returns [`StorageError::Pruned`] if the block has left the history window, or another error if a record is
+    /// unreadable or corrupt.
     pub fn proof(&self, address: &Address, slots: &[U256]) -> Result<AccountProof, StorageError> {
         let owner = keccak256(address);
         let account = self.account(address)?;
@@ -105,54 +109,60 @@ impl StateView {
         Ok(AccountProof { address: *address, account, nodes, slots })
     }
 
-    /// Up to `count` slots with a value, by the hashes of their places, from `first` on. The place itself is there for
-    /// accounts of at most [`NAMED_SLOTS_MAX`] slots.
+    /// Returns up to `count` nonzero slots, ordered by hashed key and starting at `first`.
+    ///
+    /// The slot keys are included if the account has at most [`SLOT_PREIMAGES_MAX`] slots.
     ///
     /// # Errors
-    /// As [`Self::proof`].
+    /// Returns the same errors as [`Self::proof`].
     pub fn slots_from(&self, address: &Address, first: B256, count: usize) -> Result<Vec<HashedSlot>, StorageError> {
         let Some(account) = self.account(address)? else { return Ok(Vec::new()) };
         let leaves = leaves_from(self, Some(&keccak256(address)), account.storage_root, first, count)?;
-        let mut places = BTreeMap::new();
+        let mut preimages = BTreeMap::new();
         self.store.database.for_each(Column::Slots, address.as_slice(), |key, _| {
             let slot = decode_slot_key(key)?.1;
-            places.insert(keccak256(B256::from(slot)), slot);
-            Ok(places.len() <= NAMED_SLOTS_MAX)
+            preimages.insert(keccak256(B256::from(slot)), slot);
+            Ok(preimages.len() <= SLOT_PREIMAGES_MAX)
         })?;
         for diff in self.tip.layers_to(self.number).filter_map(|layer| layer.storage(address)) {
-            places.extend(diff.slots.iter().map(|(slot, ..)| (keccak256(B256::from(*slot)), *slot)));
+            preimages.extend(diff.slots.iter().map(|(slot, ..)| (keccak256(B256::from(*slot)), *slot)));
         }
         let slot = |(hash, value): (B256, Vec<u8>)| {
             let value = U256::decode(&mut &value[..])
-                .map_err(|error| StorageError::Damaged { column: "storage_trie", reason: error.to_string() })?;
-            Ok(HashedSlot { hash, slot: places.get(&hash).copied(), value })
+                .map_err(|error| StorageError::Corrupt { column: "storage_trie", reason: error.to_string() })?;
+            Ok(HashedSlot { hash, slot: preimages.get(&hash).copied(), value })
         };
         leaves.into_iter().map(slot).collect()
     }
 
-    /// Up to `count` accounts by the hashes of their addresses, from `first` on. The address itself is there on chains of at most
-    /// [`NAMED_ACCOUNTS_MAX`] accounts, unless the account is gone by now.
+    /// Returns up to `count` accounts, ordered by hashed address and starting at `first`.
+    ///
+    /// An address is included if the chain has at most [`ACCOUNT_PREIMAGES_MAX`] accounts and the account has not been
+    /// deleted since.
     ///
     /// # Errors
-    /// As [`Self::proof`].
+    /// Returns the same errors as [`Self::proof`].
     pub fn accounts_from(&self, first: B256, count: usize) -> Result<Vec<HashedAccount>, StorageError> {
-        let damaged = |reason: String| StorageError::Damaged { column: "account_trie", reason };
+        let corrupt = |reason: String| StorageError::Corrupt { column: "account_trie", reason };
         let leaves = leaves_from(self, None, self.state_root, first, count)?;
         let mut addresses: BTreeMap<B256, Option<Address>> = leaves.iter().map(|(hash, _)| (*hash, None)).collect();
-        let mut name = |address: Address| {
-            if let Some(name) = addresses.get_mut(&keccak256(address)) {
-                *name = Some(address);
+        let mut record_preimage = |address: Address| {
+            if let Some(preimage) = addresses.get_mut(&keccak256(address)) {
+                *preimage = Some(address);
             }
         };
         let mut seen = 0_usize;
         self.store.database.for_each(Column::Accounts, &[], |key, _| {
-            name(Address::try_from(key).map_err(|error| damaged(error.to_string()))?);
+            record_preimage(Address::try_from(key).map_err(|error| corrupt(error.to_string()))?);
             seen = seen.saturating_add(1);
-            Ok(seen < NAMED_ACCOUNTS_MAX)
+            Ok(seen < ACCOUNT_PREIMAGES_MAX)
         })?;
-        self.tip.layers_to(self.number).flat_map(StateUpdate::accounts).for_each(|(address, _)| name(*address));
+        self.tip
+            .layers_to(self.number)
+            .flat_map(StateUpdate::accounts)
+            .for_each(|(address, _)| record_preimage(*address));
         let account = |(hash, value): (B256, Vec<u8>)| {
-            let leaf = TrieAccount::decode(&mut &value[..]).map_err(|error| damaged(error.to_string()))?;
+            let leaf = TrieAccount::decode(&mut &value[..]).map_err(|error| corrupt(error.to_string()))?;
             let TrieAccount { nonce, balance, storage_root, code_hash } = leaf;
             let account = Account { nonce, balance, code_hash, storage_root };
             Ok(HashedAccount { hash, address: addresses.get(&hash).copied().flatten(), account })
@@ -160,11 +170,10 @@ impl StateView {
         leaves.into_iter().map(account).collect()
     }
 
-    /// What is kept by its keccak-256: a long value of a precompile, or code. `None` if this node has nothing of that
-    /// hash.
+    /// Returns the blob or code with this keccak-256 hash, or `None` if this node does not have it.
     ///
     /// # Errors
-    /// The database cannot be read.
+    /// Returns an error if the database cannot be read.
     pub fn find_content(&self, hash: &B256) -> Result<Option<Bytes>, StorageError> {
         match self.tip.content(hash).or_else(|| self.tip.code(hash)) {
             Some(content) => Ok(Some(content.clone())),
@@ -172,15 +181,15 @@ impl StateView {
         }
     }
 
-    /// Whether a slot names content after this block.
-    pub(crate) fn names_content(&self, reference: &ContentRef) -> Result<bool, StorageError> {
-        match self.tip.names_content(self.number, reference) {
-            Some(named) => Ok(named),
+    /// Returns whether the blob reference exists after this block.
+    pub(crate) fn references_content(&self, reference: &ContentRef) -> Result<bool, StorageError> {
+        match self.tip.references_content(self.number, reference) {
+            Some(exists) => Ok(exists),
             None => Ok(self.read(reference.state_key(), |_| Ok(()))?.is_some()),
         }
     }
 
-    /// Every slot of an account that has a value, with it.
+    /// Returns all nonzero slots of an account, with their values.
     pub(crate) fn slots_of(&self, address: &Address) -> Result<Vec<(U256, U256)>, StorageError> {
         let mut candidates = BTreeSet::new();
         self.store.database.for_each(Column::Slots, address.as_slice(), |key, _| {
@@ -207,7 +216,7 @@ impl StateView {
         Ok(slots)
     }
 
-    /// Every node of the storage trie of keccak(address).
+    /// Returns all nodes of the storage trie with this hashed address.
     pub(crate) fn nodes_of(&self, owner: &B256) -> Result<Vec<(Nibbles, Bytes)>, StorageError> {
         let mut candidates = BTreeSet::new();
         let mut add = |path: &[u8]| -> Result<(), StorageError> {
@@ -236,7 +245,7 @@ impl StateView {
         Ok(nodes)
     }
 
-    /// The record of `key` in the database as of this block.
+    /// Reads the database record of `key` as of this block.
     fn read<T>(
         &self,
         key: StateKey<'_>,
@@ -246,24 +255,27 @@ impl StateView {
         let database = &self.store.database;
         loop {
             let unwinds = self.store.unwinds.load(Ordering::SeqCst);
-            // The order matters: see `history`.
+            // The current record must be read before the history; see the `history` module.
             let current = database.get(key.column(), &key_bytes[1..])?;
-            let past =
-                if self.may_be_past() { history::past(database, &key_bytes, self.number)? } else { Past::Current };
+            let past = if self.may_be_past() {
+                history::value_as_of(database, &key_bytes, self.number)?
+            } else {
+                HistoricalValue::Current
+            };
             if unwinds % 2 == 1 || unwinds != self.store.unwinds.load(Ordering::SeqCst) {
                 std::thread::yield_now();
                 continue;
             }
-            self.store.check_kept(self.number)?;
+            self.store.check_state_retained(self.number)?;
             return match past {
-                Past::Current => current.as_deref().map(&decode).transpose(),
-                Past::Record(record) => decode(&record).map(Some),
-                Past::Absent => Ok(None),
+                HistoricalValue::Current => current.as_deref().map(&decode).transpose(),
+                HistoricalValue::Record(record) => decode(&record).map(Some),
+                HistoricalValue::Absent => Ok(None),
             };
         }
     }
 
-    /// The database may hold, or be about to hold, the state of a later block.
+    /// Returns whether the database holds, or is about to hold, the state of a later block.
     fn may_be_past(&self) -> bool {
         self.store.writing_to.load(Ordering::SeqCst) > self.number
     }
@@ -272,7 +284,7 @@ impl StateView {
 impl StateReader for StateView {
     fn account(&self, address: &Address) -> Result<Option<Account>, StorageError> {
         match self.tip.account(self.number, address) {
-            Some(account) => Ok(account),
+            Some(diff) => Ok(diff.after),
             None => self.read(StateKey::Account(address), decode_account),
         }
     }
@@ -298,14 +310,14 @@ impl StateReader for StateView {
         if let Some(content) = self.find_content(hash)? {
             return Ok(content);
         }
-        // Perhaps the block has left the window meanwhile, and its content with it.
-        self.store.check_kept(self.number)?;
-        // What was looked at is not what is there: the next start looks at everything.
-        self.store.note_missing_content(hash)?;
+        // The block may have left the history window, and its blobs may have been pruned with it.
+        self.store.check_state_retained(self.number)?;
+        // The blob was lost since the last scrub, so the next startup must check all blobs.
+        self.store.record_missing_content(hash)?;
         Err(StorageError::MissingContent { hash: *hash, number: self.number })
     }
 
-    fn made_up_content(&self, hash: &B256) -> Result<Bytes, StorageError> {
+    fn content_with_overrides(&self, hash: &B256) -> Result<Bytes, StorageError> {
         self.find_content(hash)?.ok_or(StorageError::MissingContent { hash: *hash, number: self.number })
     }
 
@@ -320,7 +332,7 @@ impl StateReader for StateView {
 impl NodeReader for StateView {
     fn node(&self, owner: Option<&B256>, path: &Nibbles) -> Result<Option<Bytes>, StorageError> {
         match self.tip.node(self.number, owner, path) {
-            Some(node) => Ok(node.cloned()),
+            Some(change) => Ok(change.after.clone()),
             None => self.read(StateKey::Node(owner, path), |bytes| Ok(Bytes::copy_from_slice(bytes))),
         }
     }
@@ -329,8 +341,8 @@ impl NodeReader for StateView {
         self.store.nodes.get(owner, path, hash)
     }
 
-    fn keep(&self, owner: Option<&B256>, path: &Nibbles, hash: &B256, rlp: &Bytes) {
-        // Nodes of the past must not take the place of those that the next block needs.
+    fn offer_to_cache(&self, owner: Option<&B256>, path: &Nibbles, hash: &B256, rlp: &Bytes) {
+        // Historical nodes must not evict the nodes that the next block needs.
         if self.number >= self.store.tip.read().state_number {
             self.store.nodes.insert(owner, path, *hash, rlp.clone());
         }

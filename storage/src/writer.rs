@@ -1,12 +1,14 @@
-//! The background writer: takes state updates in order and writes some of them as one batch, without a sync.
+//! The background writer, which writes state updates in order, several per unsynced batch.
 //!
-//! The log of RocksDB keeps order, so what survives a crash is a prefix: never a state without its block.
+//! RocksDB's write-ahead log is ordered, so a crash preserves a prefix of the writes and never a state without its
+//! block.
 //!
 //! ```text
 //! commit ──► queue (bounded by blocks and bytes) ──► raise writing_to ──► write a group ──► drop its layers
 //! ```
-//! Blocks that follow each other quickly change the same accounts and the same upper trie nodes. So the writer lets a few
-//! come together: of a group only the last value of each key becomes the current one. Meanwhile the layers answer.
+//!
+//! Consecutive blocks tend to change the same accounts and upper trie nodes. The writer therefore groups blocks, and
+//! writes only the final value of each key as its current record. Until then, reads are served from the layers.
 use crate::{
     StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, directory::Store, history,
     old_blocks,
@@ -20,42 +22,44 @@ use std::{
     time::Duration,
 };
 
-/// Blocks whose state may be unwritten: what a start after a crash executes again at most, but one.
+/// The maximum number of blocks with unwritten state. At most one more than this is replayed after a crash.
 pub(crate) const UNWRITTEN_BLOCKS_MAX: usize = 16;
-/// Memory of unwritten state. One block may exceed it alone.
+/// The maximum size of unwritten state. A single block may exceed it.
 pub(crate) const UNWRITTEN_BYTES_MAX: usize = 128 << 20;
-/// Blocks that are written together, if they come quickly.
+/// The maximum number of blocks per group.
 const GROUP_BLOCKS_MAX: usize = 8;
-/// State that is written together; more is written at once.
+/// The size of pending state at which a group is written without waiting for more blocks.
 pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
-/// A block that no other follows is written after this time. Chains with a shorter period write whole groups.
+/// The time to wait for another block before writing a partial group. Chains with a shorter block period always write
+/// full groups.
 const GROUP_WAIT_MS: u64 = 500;
-/// Blocks whose history is deleted along with one written block: more than one, so that a shortened window is reached.
+/// The number of blocks whose history is pruned per written block. It exceeds one so that pruning catches up with a
+/// shortened window.
 const PRUNED_BLOCKS_PER_BLOCK: usize = 4;
 
-/// Updates on their way to the database.
+/// The queue of state updates that have not been written yet.
 #[derive(Default)]
-pub(crate) struct Queue {
+pub(crate) struct WriteQueue {
     state: Mutex<QueueState>,
     changed: Condvar,
-    /// There is no thread: whoever waits writes.
-    by_hand: bool,
+    /// Whether there is no writer thread, in which case waiting callers write the updates themselves.
+    manual: bool,
 }
 
 #[derive(Default)]
 struct QueueState {
     pending: VecDeque<Arc<StateUpdate>>,
     bytes: usize,
-    /// Threads that wait for the writer: it must not wait for more blocks then.
+    /// The number of threads blocked on the writer. While there are any, it does not wait for a full group.
     waiting: usize,
     closing: bool,
     paused: bool,
 }
 
-impl Queue {
-    /// A queue that no thread empties; see [`write_oldest`].
-    pub(crate) fn by_hand() -> Self {
-        Self { by_hand: true, ..Self::default() }
+impl WriteQueue {
+    /// Creates a queue without a writer thread; see [`write_oldest`].
+    pub(crate) fn manual() -> Self {
+        Self { manual: true, ..Self::default() }
     }
 
     pub(crate) fn push(&self, update: Arc<StateUpdate>) {
@@ -66,21 +70,22 @@ impl Queue {
         self.changed.notify_all();
     }
 
-    /// Waits until there is room for so many more blocks. `bytes`: the state of all but the last of them.
-    pub(crate) fn wait_for_room(&self, store: &Store, blocks: usize, bytes: usize) -> Result<(), StorageError> {
+    /// Waits until the queue has capacity for `blocks` more blocks. `bytes` is the state size of all but the last of
+    /// them.
+    pub(crate) fn wait_for_capacity(&self, store: &Store, blocks: usize, bytes: usize) -> Result<(), StorageError> {
         self.wait(store, |state| {
             state.pending.len().saturating_add(blocks) <= UNWRITTEN_BLOCKS_MAX
                 && state.bytes.saturating_add(bytes) < UNWRITTEN_BYTES_MAX
         })
     }
 
-    /// Waits until everything is written.
+    /// Waits until all updates are written.
     pub(crate) fn wait_until_empty(&self, store: &Store) -> Result<(), StorageError> {
         self.wait(store, |state| state.pending.is_empty())
     }
 
     fn wait(&self, store: &Store, done: impl Fn(&QueueState) -> bool) -> Result<(), StorageError> {
-        while self.by_hand && !done(&self.state.lock()) {
+        while self.manual && !done(&self.state.lock()) {
             write_oldest(store)?;
         }
         let mut state = self.state.lock();
@@ -107,7 +112,7 @@ impl Queue {
         Ok(())
     }
 
-    /// The oldest updates, when there are any; `None`: the writer shall end.
+    /// Waits for the next group of updates. Returns `None` when the writer should exit.
     fn next(&self) -> Option<Vec<Arc<StateUpdate>>> {
         let mut state = self.state.lock();
         loop {
@@ -140,13 +145,13 @@ impl Queue {
         self.changed.notify_all();
     }
 
-    /// The writer ends when nothing is left to write; at once, if it is paused.
+    /// Makes the writer exit once the queue is empty, or immediately if it is paused.
     fn close(&self) {
         self.state.lock().closing = true;
         self.changed.notify_all();
     }
 
-    /// Wakes who waits, to see that storage has stopped.
+    /// Wakes all waiters so that they notice a storage failure.
     fn wake(&self) {
         let _state = self.state.lock();
         self.changed.notify_all();
@@ -158,13 +163,13 @@ impl Queue {
     }
 }
 
-/// The thread. Dropped: writes what is pending, and ends.
-pub(crate) struct Writer {
+/// The writer thread. Dropping it writes the pending updates and joins the thread.
+pub(crate) struct BackgroundWriter {
     store: Arc<Store>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Writer {
+impl BackgroundWriter {
     pub(crate) fn start(store: Arc<Store>) -> Result<Self, StorageError> {
         let work = store.clone();
         let spawned = thread::Builder::new().name("storage-writer".into()).spawn(move || run(&work));
@@ -173,26 +178,25 @@ impl Writer {
     }
 }
 
-impl Drop for Writer {
+impl Drop for BackgroundWriter {
     fn drop(&mut self) {
         self.store.queue.close();
         if let Some(thread) = self.thread.take() {
-            let _ = thread.join(); // it has told why, if it failed
+            let _ = thread.join(); // The thread reports its own failures.
         }
     }
 }
 
-/// What the thread does in one turn, where there is none. False if there was nothing to write,
-/// or if there is a thread.
+/// Writes one group on a queue without a writer thread. Returns `false` if the queue is empty or has a thread.
 pub(crate) fn write_oldest(store: &Store) -> Result<bool, StorageError> {
-    if !store.queue.by_hand {
+    if !store.queue.manual {
         return Ok(false);
     }
     let group: Vec<_> = store.queue.state.lock().pending.iter().take(GROUP_BLOCKS_MAX).cloned().collect();
     if group.is_empty() {
         return Ok(false);
     }
-    // What a thread remembers is found again: chains of simulations are short.
+    // The pruning position is not remembered between calls. Searching from zero is cheap on short simulated chains.
     let mut prune_from = 0;
     write(store, &group, &mut prune_from)?;
     store.queue.written(&group);
@@ -202,7 +206,7 @@ pub(crate) fn write_oldest(store: &Store) -> Result<bool, StorageError> {
 fn run(store: &Store) {
     let mut prune_from = 0;
     while let Some(group) = store.queue.next() {
-        // Whoever waits for room must hear of a panic, too.
+        // Catch panics, so that callers waiting for capacity are woken with an error.
         let written = catch_unwind(AssertUnwindSafe(|| write(store, &group, &mut prune_from)));
         let failure = match written {
             Ok(Ok(())) => {
@@ -210,7 +214,7 @@ fn run(store: &Store) {
                 continue;
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "the thread that writes blocks panicked".to_owned(),
+            Err(_) => "the background writer panicked".to_owned(),
         };
         store.database.fail(failure);
         store.queue.wake();
@@ -224,18 +228,18 @@ fn write(store: &Store, group: &[Arc<StateUpdate>], prune_from: &mut u64) -> Res
     let mut batch = store.database.batch();
     let first_kept = store.options.history.first_kept(number).min(store.held_state.load(Ordering::SeqCst));
     let first_state = store.first_state.fetch_max(first_kept, Ordering::SeqCst).max(first_kept);
-    // What this batch adds is not there yet to be deleted.
+    // This batch's own history is not in the database yet, so it cannot be pruned.
     let prunable = first_state.min(first.number.saturating_sub(1));
     if (*prune_from).max(1) <= prunable {
-        // With every deletion, whoever raised it: a later start with a longer window must not take for kept what is gone.
+        // Persist the marker with every deletion, so that a restart with a longer window does not serve pruned state.
         batch.put(Column::Meta, meta::FIRST_STATE, &block_key(first_state))?;
         let blocks_max = PRUNED_BLOCKS_PER_BLOCK.saturating_mul(group.len());
         let pruned = history::prune(&store.database, &mut batch, *prune_from, prunable, blocks_max)?;
         *prune_from = pruned.next;
         metrics::counter!("pervade_storage_content_freed_bytes").increment(pruned.freed.bytes);
     }
-    old_blocks::delete_old(store, &mut batch, group.len() as u64)?;
-    // After the pruning: content that is freed and kept again at once stays.
+    old_blocks::prune_incrementally(store, &mut batch, group.len() as u64)?;
+    // Write after pruning, so that a blob that is freed and stored again in this batch survives.
     history::write_updates(&mut batch, group)?;
 
     store.writing_to.store(number, Ordering::SeqCst);

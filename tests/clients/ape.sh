@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# ape with its defaults against a development node: ape.sh HTTP_URL VIRTUAL_ENVIRONMENT
+# Tests Ape with default settings against a development node: ape.sh HTTP_URL VIRTUAL_ENVIRONMENT
 cd "$(dirname "$0")/ape" && . ../report.sh
 url=$1 ape=$2/bin/ape
-# It remembers contracts by address, and every new chain of development has the same addresses.
+# Use a fresh data directory, because Ape caches contracts by address and development chains reuse addresses.
 APE_DATA_FOLDER=$(mktemp -d)
 export APE_DATA_FOLDER
 trap 'rm -rf "$APE_DATA_FOLDER"' EXIT
 
-# ape reads what compilers wrote; its plugin for Solidity would download one.
-writes() {
+# Give Ape compiled artifacts, because its Solidity plugin would download a compiler.
+compiles() {
   mkdir -p contracts
   cp ../../contracts/Token.json contracts
   node --input-type=module --eval '
@@ -18,9 +18,9 @@ writes() {
     writeFileSync("contracts/MyContractDB.json", JSON.stringify({ abi, bytecode }));'
   "$ape" compile
 }
-step 'compiles' writes
+step 'compiles' compiles
 
 tests() { "$ape" test --network "$url"; }
-step 'tests on the running node, with the calls of a transaction' tests
+step 'runs tests against the node, including call traces' tests
 
 finish

@@ -1,5 +1,7 @@
-// The node's page in Chromium, against a network that has things, requests and journeys: `demo tracking shipping --then node browser.mjs`.
-// PERVADE_URL: the network. PERVADE_BIN: the program, for a node of the test's own. PICTURES: a folder for pictures of all views.
+// Tests the explorer in Chromium against a network with things, requests and asset histories.
+// Usage: demo tracking shipping --then node browser.mjs
+// PERVADE_URL is the network, PERVADE_BIN is the binary used to start a separate development node, and PICTURES is an
+// optional directory for screenshots of all views.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -11,24 +13,24 @@ import { chromium } from 'playwright-core';
 import { MNEMONIC, assert, finish, step, until } from './report.mjs';
 import { World } from './world.mjs';
 
-const { PERVADE_URL: url, PERVADE_BIN: program, PICTURES: pictures } = process.env;
-/// Until a reader sees the first view, and until it shows a new block.
+const { PERVADE_URL: url, PERVADE_BIN: binary, PICTURES: screenshotDirectory } = process.env;
+// The time limits for rendering the first view and for displaying a new block.
 const FIRST_VIEW_MS_MAX = 1_000;
-const FOLLOWS_MS_MAX = 1_000;
+const NEW_BLOCK_MS_MAX = 1_000;
 
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
 const provider = new JsonRpcProvider(url);
 const call = (method, ...params) => provider.send(method, params);
 
-/// A page whose errors fail the step that looks at it.
+// Opens a page and records its errors, dialogs and external requests, which `done` asserts to be empty.
 async function open(address = url, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: 'en-GB', ...options });
   const page = await context.newPage();
   page.errors = [];
   page.on('pageerror', (error) => page.errors.push(error.stack));
   page.on('console', (message) => message.type() === 'error' && page.errors.push(message.text()));
-  page.on('dialog', (dialog) => page.errors.push(`a dialog: ${dialog.message()}`));
-  page.on('request', (request) => new URL(request.url()).hostname === '127.0.0.1' || page.errors.push(`asks ${request.url()}`));
+  page.on('dialog', (dialog) => page.errors.push(`unexpected dialog: ${dialog.message()}`));
+  page.on('request', (request) => new URL(request.url()).hostname === '127.0.0.1' || page.errors.push(`external request to ${request.url()}`));
   await page.goto(address);
   return page;
 }
@@ -38,9 +40,9 @@ const done = async (page) => {
   await page.context().close();
 };
 
-/// Keeps what the page shows as a picture; the browser itself writes WebP.
-async function picture(page, name) {
-  if (!pictures) return;
+// Saves a screenshot of the page, using the browser to encode it as WebP.
+async function screenshot(page, name) {
+  if (!screenshotDirectory) return;
   const png = (await page.screenshot()).toString('base64');
   const canvas = await browser.newPage();
   const webp = await canvas.evaluate(async (data) => {
@@ -51,67 +53,67 @@ async function picture(page, name) {
     return Array.from(bytes);
   }, png);
   await canvas.close();
-  writeFileSync(join(pictures, `${name}.webp`), Buffer.from(webp));
+  writeFileSync(join(screenshotDirectory, `${name}.webp`), Buffer.from(webp));
 }
 
 const text = (page) => page.locator('main').innerText();
-const shows = (page, wanted) => until(`"${wanted}"`, async () => (await text(page)).includes(wanted));
+const shows = (page, expected) => until(`"${expected}"`, async () => (await text(page)).includes(expected));
 
-await step('the first view takes less than a second', async () => {
+await step('renders the first view in less than a second', async () => {
   const page = await open('about:blank');
   const debug = await page.context().newCDPSession(page);
-  // Time of the processor: other work on the machine counts little.
+  // Measure CPU time, which is mostly independent of other load on the machine.
   await debug.send('Performance.enable', { timeDomain: 'threadTicks' });
   await page.goto(url);
-  await page.getByText('Newest block').waitFor();
+  await page.getByText('Latest block').waitFor();
   await page.locator('.pulse .bar').first().waitFor();
   const { metrics } = await debug.send('Performance.getMetrics');
-  const took = metrics.find(({ name }) => name === 'TaskDuration').value * 1000;
+  const cpuMs = metrics.find(({ name }) => name === 'TaskDuration').value * 1000;
   const clock = await page.evaluate(() => performance.now());
-  console.log(`     ${took.toFixed()} ms of the processor, ${clock.toFixed()} ms by the clock`);
-  assert.ok(took < FIRST_VIEW_MS_MAX, `${took} ms`);
+  console.log(`     ${cpuMs.toFixed()} ms CPU time, ${clock.toFixed()} ms wall time`);
+  assert.ok(cpuMs < FIRST_VIEW_MS_MAX, `${cpuMs} ms`);
   await page.context().close();
 });
 
-await step('new blocks are shown within a second', async () => {
+await step('displays new blocks within a second', async () => {
   const page = await open();
   const shown = async () => Number((await page.locator('.figures dd').first().innerText()).replace(/\D/g, ''));
   await until('a number', shown);
   const number = Number(await call('eth_blockNumber')) + 1;
   await until('a block', async () => Number(await call('eth_blockNumber')) >= number);
-  const begun = Date.now();
+  const started = Date.now();
   await until('the block on the page', async () => (await shown()) >= number);
-  assert.ok(Date.now() - begun < FOLLOWS_MS_MAX, `${Date.now() - begun} ms`);
+  assert.ok(Date.now() - started < NEW_BLOCK_MS_MAX, `${Date.now() - started} ms`);
   await done(page);
 });
 
 const container = id('urn:dev:container-4711');
 
-await step('a thing has its values, readings, places, grants and triggers', async () => {
+await step('displays the values, readings, positions, grants and triggers of a thing', async () => {
   const page = await open(`${url}/#/thing/${container}`);
   await page.getByRole('heading', { name: 'Container 4711', level: 1 }).waitFor();
   const { observations } = await call('pervade_getObservations', { source: container, order: 'newestFirst', limit: '0x1' });
   assert.equal(observations[0].observation.kind, 'position');
   await shows(page, `${observations[0].observation.value.latitude.toFixed(5)}°`);
   await page.locator('.chart canvas').waitFor();
-  await page.locator('.map .place.last').waitFor();
+  await page.locator('.map .marker.last').waitFor();
   await shows(page, 'may read, write, invoke, watch');
   await shows(page, 'are within 50 m');
-  await page.getByText('As a table').click();
+  await page.getByText('Show as table').click();
   await shows(page, 'temperature (Cel)');
   await done(page);
 });
 
-await step('every step of a journey is proved in the browser', async () => {
-  const page = await open(`${url}/#/journey/${container}`);
+await step('verifies every step of an asset history in the browser', async () => {
+  const page = await open(`${url}/#/history/${container}`);
   const steps = page.locator('.timeline > li');
   await steps.first().waitFor();
-  const proved = page.locator('.timeline .state.good', { hasText: 'of 4 validators' });
-  await until('proofs', async () => (await proved.count()) === (await steps.count()));
+  const verified = page.locator('.timeline .state.good', { hasText: 'of 4 validators' });
+  await until('proofs', async () => (await verified.count()) === (await steps.count()));
   await done(page);
 });
 
-/// A page whose node says something else than it does.
+// Opens a page whose responses from the node are modified by `change`.
 async function openForged(change) {
   const page = await open('about:blank');
   await page.route('**/*', async (route) => {
@@ -121,97 +123,97 @@ async function openForged(change) {
   return page;
 }
 
-await step('a node that invents a step is found out', async () => {
-  // The first digit of every log's data is another one.
+await step('detects a forged log', async () => {
+  // Change the first digit of every log's data.
   const page = await openForged((body) => body.replace(/"data":"0x([0-9a-f])/g, (_, digit) => `"data":"0x${digit === 'f' ? '0' : 'f'}`));
-  await page.goto(`${url}/#/journey/${container}`);
-  await page.getByText('The proof does not hold').first().waitFor();
+  await page.goto(`${url}/#/history/${container}`);
+  await page.getByText('Proof verification failed').first().waitFor();
   assert.equal(await page.locator('.timeline .state.good').count(), 0);
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await page.context().close();
 });
 
-await step('a node that shows another place than the log has is found out', async () => {
+await step('detects a position that does not match its log', async () => {
   const page = await openForged((body) => body.replace(/"latitude":[0-9]/g, '"latitude":1'));
-  await page.goto(`${url}/#/journey/${container}`);
-  await page.getByText('The proof does not hold: the log says something else').first().waitFor();
+  await page.goto(`${url}/#/history/${container}`);
+  await page.getByText('Proof verification failed: the value does not match the log').first().waitFor();
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await page.context().close();
 });
 
-await step('a time that no date has is shown as one', async () => {
+await step('labels an out-of-range timestamp as invalid', async () => {
   const page = await openForged((body) => body.replace(/"timeMs":"0x[0-9a-f]+"/g, '"timeMs":"0xffffffffffffffff"'));
   for (const view of ['', 'things', `thing/${container}`]) {
     await page.goto(`${url}/#/${view}`);
-    await page.getByText('at no date').first().waitFor();
+    await page.getByText('invalid date').first().waitFor();
   }
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await done(page);
 });
 
-await step('a request has its life, with who agreed', async () => {
+await step('displays the lifecycle of a request and the gateways that agreed', async () => {
   const { logs } = await call('pervade_getLogs', { topics: [id('Requested(uint256,bytes32,address)')] });
   const first = BigInt(logs.at(-1).topics[1]);
   const page = await open(`${url}/#/request/${first}`);
   await shows(page, 'of 4 agreed');
-  await shows(page, 'Given to the contract');
+  await shows(page, 'Delivered to the contract');
   await done(page);
 });
 
-await step('search finds things, blocks, accounts and transactions by any name', async () => {
+await step('search finds things, blocks and transactions', async () => {
   const page = await open();
-  await page.getByText('Newest block').waitFor();
+  await page.getByText('Latest block').waitFor();
   const { transactions } = await call('eth_getBlockByNumber', '0x1', false);
   const names = { 'urn:dev:container-4711': 'Container 4711', 4711: 'Container 4711', 1: 'Block 1', [transactions[0] ?? '0']: transactions[0] ? 'Transaction' : 'Block 0' };
   for (const [name, title] of Object.entries(names)) {
     await page.keyboard.press('/');
     await page.keyboard.type(name === '4711' ? 'container-47' : name);
     await page.keyboard.press('Enter');
-    // The view may have shown the same thing before.
+    // Wait for the search to finish, because the previous view may have had the same heading.
     await until('an empty field', async () => (await page.getByRole('searchbox').inputValue()) === '');
     await page.getByRole('heading', { name: title, exact: true, level: 1 }).waitFor();
   }
   await page.keyboard.press('/');
-  await page.keyboard.type('nothing has this name');
+  await page.keyboard.type('no such name');
   await page.keyboard.press('Enter');
-  await page.getByText('Nothing here has this name').waitFor();
+  await page.getByText('No results').waitFor();
   await done(page);
 });
 
-const VIEWS = { now: '', things: 'things', thing: `thing/${container}`, requests: 'requests', journey: `journey/${container}`, chain: 'chain', votes: 'governance' };
+const VIEWS = { overview: '', things: 'things', thing: `thing/${container}`, requests: 'requests', history: `history/${container}`, chain: 'chain', governance: 'governance' };
 
-/// Until a view shows all that it asked for.
+// Waits until a view has loaded and verified all of its data.
 async function settled(page) {
   await page.locator('.panel').first().waitFor();
-  await until('all answers', async () => (await page.locator('.loading').count()) === 0 && !(await text(page)).includes('checking'));
+  await until('all queries', async () => (await page.locator('.loading').count()) === 0 && !(await text(page)).includes('verifying'));
 }
 
 for (const [name, address] of Object.entries(VIEWS)) {
   for (const colorScheme of ['light', 'dark']) {
-    await step(`${name} is readable for everybody, ${colorScheme}`, async () => {
+    await step(`${name} meets WCAG 2 AA, ${colorScheme}`, async () => {
       const page = await open(`${url}/#/${address}`, { colorScheme });
       await settled(page);
-      await picture(page, `${name}-${colorScheme}`);
-      // Playwright evaluates through the debugger, which no policy of the page binds.
+      await screenshot(page, `${name}-${colorScheme}`);
+      // Playwright evaluates scripts through the debugger, which bypasses the content security policy.
       await page.evaluate(axe.source);
       const { violations } = await page.evaluate(() => globalThis.axe.run({ runOnly: ['wcag2a', 'wcag2aa'] }));
       assert.deepEqual(violations.map((found) => `${found.help}: ${found.nodes[0].html}`), []);
       await done(page);
     });
   }
-  await step(`${name} fits a phone`, async () => {
+  await step(`${name} fits a phone screen`, async () => {
     const page = await open(`${url}/#/${address}`, { viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true });
     await settled(page);
-    await picture(page, `${name}-phone`);
+    await screenshot(page, `${name}-phone`);
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
     assert.ok(width <= 360, `${width} pixels wide`);
     await done(page);
   });
 }
 
-/// A development node of the test's own, which may be killed.
-class OwnNode {
-  folder = mkdtempSync(join(tmpdir(), 'pervade-page-'));
+// A separate development node that the test can kill and restart.
+class DevNode {
+  directory = mkdtempSync(join(tmpdir(), 'pervade-explorer-'));
 
   async start() {
     this.port ??= await new Promise((resolve) => {
@@ -221,51 +223,51 @@ class OwnNode {
       });
     });
     const ports = ['--http.port', String(this.port), '--ws.port', String(this.port)];
-    this.process = spawn(program, ['node', '--dev', '--datadir', join(this.folder, 'data'), ...ports], { stdio: 'ignore' });
+    this.process = spawn(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports], { stdio: 'ignore' });
     this.url = `http://127.0.0.1:${this.port}`;
     await until('the node', () => fetch(`${this.url}/ready`).then((response) => response.ok, () => false));
   }
 
   async kill() {
-    const ended = new Promise((resolve) => this.process.once('exit', resolve));
+    const exited = new Promise((resolve) => this.process.once('exit', resolve));
     this.process.kill('SIGKILL');
-    await ended;
+    await exited;
   }
 }
 
-const node = new OwnNode();
+const node = new DevNode();
 await node.start();
 
-await step('markup in a description, a reading and a name stays text', async () => {
+await step('escapes markup in descriptions, readings and names', async () => {
   const markup = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
-  const own = new JsonRpcProvider(node.url, undefined, { cacheTimeout: -1 });
-  const world = new World(Wallet.fromPhrase(MNEMONIC, own), 1337);
-  const device = await world.device('hostile', { said: { description: markup } }, markup);
-  const model = { iri: 'urn:example:hostile', properties: [{ iri: 'urn:example:said', kind: 'Text' }] };
-  const mapping = { observations: [{ property: model.properties[0].iri, value: '$.said' }] };
+  const devProvider = new JsonRpcProvider(node.url, undefined, { cacheTimeout: -1 });
+  const world = new World(Wallet.fromPhrase(MNEMONIC, devProvider), 1337);
+  const device = await world.device('hostile', { note: { description: markup } }, markup);
+  const model = { iri: 'urn:example:hostile', properties: [{ iri: 'urn:example:note', kind: 'Text' }] };
+  const mapping = { observations: [{ property: model.properties[0].iri, value: '$.note' }] };
   const { mappingId } = await world.defineDocuments(model, mapping);
-  const { hash, blockNumber } = await world.publish(await world.message(device, { said: markup }, { mappingId }));
-  for (const view of ['', 'things', `thing/${device.thing}`, `journey/${device.thing}`, `transaction/${hash}`, `block/${blockNumber}`, `account/${world.owner.address}`]) {
+  const { hash, blockNumber } = await world.publish(await world.message(device, { note: markup }, { mappingId }));
+  for (const view of ['', 'things', `thing/${device.thing}`, `history/${device.thing}`, `transaction/${hash}`, `block/${blockNumber}`, `account/${world.owner.address}`]) {
     const page = await open(`${node.url}/#/${view}`);
     await shows(page, '<img src=x onerror=');
     assert.equal(await page.locator('main img, main script').count(), 0, view);
     await done(page);
   }
-  own.destroy();
+  devProvider.destroy();
 });
 
-await step('the page goes on when its node is back', async () => {
+await step('reconnects after the node restarts', async () => {
   const page = await open(node.url);
-  await page.getByText('Newest block').waitFor();
+  await page.getByText('Latest block').waitFor();
   await node.kill();
-  await page.getByText('The node stopped answering').waitFor();
+  await page.getByText('The node stopped responding').waitFor();
   await node.start();
-  await page.getByText('The node stopped answering').waitFor({ state: 'detached' });
+  await page.getByText('The node stopped responding').waitFor({ state: 'detached' });
   await page.context().close();
 });
 
 await node.kill();
-rmSync(node.folder, { recursive: true });
+rmSync(node.directory, { recursive: true });
 await browser.close();
 provider.destroy();
 finish();

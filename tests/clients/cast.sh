@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# foundry's `cast` against a development node: cast.sh HTTP_URL WS_URL
+# Tests Foundry's `cast` against a development node: cast.sh HTTP_URL WS_URL
 cd "$(dirname "$0")" && . ./report.sh
 export ETH_RPC_URL=$1 FOUNDRY_OFFLINE=true
 ws=$2
 state=$(mktemp -d)
 trap 'rm -rf "$state"' EXIT
-# Of the package for this platform: the launcher of the general one swallows the exit status.
+# Use the platform-specific binary, because the generic launcher discards the exit status.
 binary=$(echo node_modules/@foundry-rs/cast-*/bin/cast)
 cast() { "$binary" "$@"; }
 account() { cast wallet "$1" --mnemonic 'test test test test test test test test test test test junk' --mnemonic-index "$2"; }
@@ -17,7 +17,7 @@ stuck=$(cast wallet address --private-key "$stuck_key")
 friend=0x00000000000000000000000000000000000ca570
 bytecode=$(node -p 'require("../contracts/Token.json").bytecode')
 field() { node -e 'const v = JSON.parse(require("fs").readFileSync(0, "utf8"))[process.argv[1]]; console.log(typeof v === "object" ? JSON.stringify(v) : v)' "$1"; }
-# `[1.2e3]`: cast prints a hint behind large numbers.
+# Strips the hint, such as `[1.2e3]`, that cast prints after large numbers.
 plain() { cut -d' ' -f1; }
 
 network() {
@@ -94,12 +94,12 @@ replace() {
 step 'replaces a stuck transaction' replace
 
 socket() {
-  # `cast block` through the WebSocket, then a subscription that must print the head made after it.
+  # Read the chain ID over WebSocket, then check that a subscription returns an ID.
   equal "$(ETH_RPC_URL=$ws cast chain-id)" "$(cast chain-id)"
   ETH_RPC_URL=$ws timeout 15 "$binary" rpc eth_subscribe newHeads > "$state/subscription"
   grep -q 0x "$state/subscription"
 }
-step 'speaks WebSocket' socket
+step 'connects over WebSocket' socket
 
 proof() {
   cast proof "$token" 2 --block latest | field storageProof > "$state/proof"

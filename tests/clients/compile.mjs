@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// Compiles contracts whose code is committed so that Rust tests need no compiler. `--check` only compares.
+// Compiles the contracts whose bytecode is committed, so that Rust tests need no compiler. `--check` only verifies that
+// the files are up to date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { compile } from './solidity.mjs';
 
@@ -7,7 +8,7 @@ const target = new URL('../contracts/', import.meta.url);
 const library = new URL('../../contracts/', import.meta.url);
 const hex = (code) => code.slice(2) + '\n';
 
-// As JSON with the ABI; code of what is there from the beginning; code of what a transaction creates.
+// `deployed` is runtime code for genesis accounts, and `bytecode` is creation code for transactions.
 const { abi, bytecode } = compile(target, 'Token.sol');
 const outputs = {
   'Token.json': JSON.stringify({ abi, bytecode }, null, 1) + '\n',
@@ -19,18 +20,18 @@ const outputs = {
   'QuietFreight.hex': hex(compile(target, 'QuietFreight.sol').bytecode),
   'PlainFreight.hex': hex(compile(target, 'PlainFreight.sol').bytecode),
   'Parcels.hex': hex(compile(target, 'Parcels.sol').bytecode),
-  'DatabaseStandIn.hex': hex(compile(library, 'test/DatabaseStandIn.sol').deployed),
+  'MockDatabase.hex': hex(compile(library, 'test/MockDatabase.sol').deployed),
   'Shipping.hex': hex(compile(target, 'Shipping.sol').bytecode),
   'Delivery.hex': hex(compile(target, 'Delivery.sol').bytecode),
   'Lockers.hex': hex(compile(target, 'Lockers.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'Encounter.hex': hex(compile(library, 'examples/Encounter.sol').bytecode),
-  // 5159: it destroys itself on purpose.
+  // Warning 5159 is about `selfdestruct`, which this contract uses on purpose.
   'Hostile.hex': hex(compile(target, 'Hostile.sol', { allowed: ['5159'] }).bytecode),
 };
 for (const [name, text] of Object.entries(outputs)) {
   const file = new URL(name, target);
   if (!process.argv.includes('--check')) writeFileSync(file, text);
-  else if (readFileSync(file, 'utf8') !== text) throw new Error(`${name} is older than its source: run compile.mjs`);
+  else if (readFileSync(file, 'utf8') !== text) throw new Error(`${name} is out of date; run compile.mjs`);
 }

@@ -1,24 +1,24 @@
-// The compiler of the npm package `solc`. It takes seconds to wake up, so what it said once is kept beside it.
+// Caches the output of the npm package `solc`, which takes seconds to load.
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 
 const require = createRequire(import.meta.url);
-const folder = new URL('node_modules/.cache/solc/', import.meta.url);
+const directory = new URL('node_modules/.cache/solc/', import.meta.url);
 
-/// What `answer` makes with the compiler, a text; `question` must name all that it depends on.
-export function kept(question, answer) {
+/// Returns the string that `compute` produces with the compiler. `key` must contain every input that affects it.
+export function cached(key, compute) {
   const { version } = require('solc/package.json');
-  const file = new URL(createHash('sha256').update(version + question).digest('hex'), folder);
+  const file = new URL(createHash('sha256').update(version + key).digest('hex'), directory);
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
     if (error.code !== 'ENOENT') throw error;
   }
-  const text = answer(require('solc'));
-  mkdirSync(folder, { recursive: true });
-  const unfinished = new URL(`${file.href}.${process.pid}`);
-  writeFileSync(unfinished, text);
-  renameSync(unfinished, file);
+  const text = compute(require('solc'));
+  mkdirSync(directory, { recursive: true });
+  const temporary = new URL(`${file.href}.${process.pid}`);
+  writeFileSync(temporary, text);
+  renameSync(temporary, file);
   return text;
 }

@@ -1,5 +1,5 @@
-// The base contracts and examples of contracts/, compiled and run on a development node. Devices and gateways sign with
-// ethers; nobody but them and the contracts' authors sends a transaction.
+// Compiles the base contracts and examples in contracts/, and runs them on a development node. Devices and gateways
+// sign with ethers. No keeper sends transactions to run callbacks or triggers.
 import { createHash, createPrivateKey, createPublicKey, sign } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { Contract, HDNodeWallet, JsonRpcProvider, Mnemonic, Wallet, hexlify, id, parseEther, toUtf8Bytes, toUtf8String } from 'ethers';
@@ -8,7 +8,7 @@ import { compile } from './solidity.mjs';
 import { THINGS, World, encode, forged, library } from './world.mjs';
 
 const { http } = endpoints();
-// Requests are kept by time, and the first of some minutes costs more than the next ones: estimates need a margin.
+// Requests are stored in time buckets, and the first request in a bucket costs more, so estimates need a margin.
 class WithMargin extends JsonRpcProvider {
   async estimateGas(transaction) {
     return (await super.estimateGas(transaction)) + 300_000n;
@@ -19,7 +19,7 @@ const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60
 const { chainId } = await provider.getNetwork();
 const world = new World(owner, chainId);
 const text = (bytes) => toUtf8String(bytes);
-const refuses = (name, contract = world.things) => (error) => {
+const revertsWith = (name, contract = world.things) => (error) => {
   const data = error.data ?? error.info?.error?.data;
   const parsed = [contract, world.things, world.database].map((candidate) => candidate.interface.parseError(data));
   const found = parsed.find((error) => error);
@@ -31,36 +31,36 @@ const READ = 1;
 const WATCH = 8;
 
 await step('all contracts compile without a warning', () => {
-  for (const folder of ['', 'examples/']) {
-    const files = readdirSync(new URL(folder, library)).filter((file) => file.endsWith('.sol'));
+  for (const directory of ['', 'examples/']) {
+    const files = readdirSync(new URL(directory, library)).filter((file) => file.endsWith('.sol'));
     assert.ok(files.length > 2);
-    for (const file of files) assert.match(compile(library, folder + file).bytecode, /^0x/);
+    for (const file of files) assert.match(compile(library, directory + file).bytecode, /^0x/);
   }
 });
 
-await step('a contract reads a sensor; only its gateway is believed', async () => {
+await step('a contract reads a sensor and accepts only its gateway\'s response', async () => {
   const sensor = await world.device('thermometer', { temperature: { type: 'number' } });
   const [gateway] = await world.gateways(sensor, 1);
   const contract = await world.deploy('examples/Thermometer.sol', [sensor.id]);
-  await assert.rejects(contract.ask({ value: parseEther('0.1') }), refuses('NotAuthorized'));
+  await assert.rejects(contract.ask({ value: parseEther('0.1') }), revertsWith('NotAuthorized'));
   await world.grant(sensor, contract, READ);
   const requestId = world.requested(await (await contract.ask({ value: parseEther('0.1') })).wait());
   const result = hexlify(toUtf8Bytes('21.5'));
-  const stranger = await world.answer(new Wallet(id('a stranger')), requestId, 0, result);
-  await assert.rejects(world.report(requestId, 0, result, [stranger]), refuses('InvalidProof'));
-  const answer = await world.answer(gateway, requestId, 0, result);
-  const turned = { ...answer, signature: forged(answer.signature) };
-  await assert.rejects(world.report(requestId, 0, result, [turned]), refuses('InvalidProof'));
-  await world.report(requestId, 0, result, [answer]);
+  const unauthorized = await world.signResponse(new Wallet(id('an unauthorized key')), requestId, 0, result);
+  await assert.rejects(world.report(requestId, 0, result, [unauthorized]), revertsWith('InvalidProof'));
+  const response = await world.signResponse(gateway, requestId, 0, result);
+  const tampered = { ...response, signature: forged(response.signature) };
+  await assert.rejects(world.report(requestId, 0, result, [tampered]), revertsWith('InvalidProof'));
+  await world.report(requestId, 0, result, [response]);
   await until('the reading', async () => (await contract.reading()) === '21.5');
-  await assert.rejects(world.report(requestId, 0, result, [answer]), refuses('WrongStatus'));
+  await assert.rejects(world.report(requestId, 0, result, [response]), revertsWith('WrongStatus'));
   await assert.rejects(contract.thingResult(requestId, result), (error) => error.code === 'CALL_EXCEPTION');
-  // Its author tries the callback out: as the precompile, in a question.
+  // A developer can test the callback with an eth_call from the precompile's address.
   const data = contract.interface.encodeFunctionData('thingResult', [7n, result]);
   await provider.call({ from: THINGS, to: await contract.getAddress(), data });
 });
 
-await step('shipping cost: one lying gateway changes nothing, two make it fail', async () => {
+await step('shipping cost: tolerates one dishonest gateway and fails with two', async () => {
   const service = await world.device('carrier', { ShipmentCost: { type: 'number', uriVariables: { device: { type: 'string' } } } });
   const gateways = await world.gateways(service, 4);
   const cost = { iri: 'urn:example:cost', unit: '', exponent: -2, minimum: 0, maximum: 1000000 };
@@ -71,17 +71,17 @@ await step('shipping cost: one lying gateway changes nothing, two make it fail',
   const contract = await world.deploy('examples/ShippingCost.sol', [service.thing, mappingId]);
   await world.grant(service, contract, READ);
   const ask = async (device) => world.requested(await (await contract.ask(device, { value: parseEther('0.1') })).wait());
-  const says = async (gateway, requestId, payload) =>
-    world.answer(gateways[gateway], requestId, 0, await world.read(mappingId, service.thing, payload));
+  const respond = async (gateway, requestId, payload) =>
+    world.signResponse(gateways[gateway], requestId, 0, await world.read(mappingId, service.thing, payload));
 
   let requestId = await ask('VerticalPump');
   const { request_ } = await world.things.requestOf(requestId);
   assert.equal(text(request_.input), '{"uriVariables":{"device":"VerticalPump"}}');
   const honest = await world.read(mappingId, service.thing, { cost: 129.9 });
-  const lie = await says(3, requestId, { cost: 1 });
-  const answers = await Promise.all([0, 1, 2].map((gateway) => says(gateway, requestId, { cost: 129.9 })));
-  await assert.rejects(world.report(requestId, 0, honest, [...answers.slice(0, 2), lie]), refuses('InvalidProof'));
-  await world.report(requestId, 0, honest, answers);
+  const dishonest = await respond(3, requestId, { cost: 1 });
+  const responses = await Promise.all([0, 1, 2].map((gateway) => respond(gateway, requestId, { cost: 129.9 })));
+  await assert.rejects(world.report(requestId, 0, honest, [...responses.slice(0, 2), dishonest]), revertsWith('InvalidProof'));
+  await world.report(requestId, 0, honest, responses);
   const key = id('VerticalPump');
   const found = await until('the cost', async () => {
     const cost = await contract.costOf(key);
@@ -91,14 +91,14 @@ await step('shipping cost: one lying gateway changes nothing, two make it fail',
   assert.ok(Math.abs(Number(found.timeMs) - Date.now()) < 60_000, "the gateways' median time");
 
   requestId = await ask('Submarine');
-  const split = [await says(0, requestId, { cost: 7 }), await says(1, requestId, { cost: 7 })];
-  const liars = [await says(2, requestId, { cost: 1 }), await says(3, requestId, { cost: 2 })];
-  await assert.rejects(world.report(requestId, 6, '0x', [...split, liars[0]]), refuses('InvalidProof'));
-  await world.report(requestId, 6, '0x', [...split, ...liars]);
+  const split = [await respond(0, requestId, { cost: 7 }), await respond(1, requestId, { cost: 7 })];
+  const dishonestPair = [await respond(2, requestId, { cost: 1 }), await respond(3, requestId, { cost: 2 })];
+  await assert.rejects(world.report(requestId, 6, '0x', [...split, dishonestPair[0]]), revertsWith('InvalidProof'));
+  await world.report(requestId, 6, '0x', [...split, ...dishonestPair]);
   await until('the failure', async () => (await contract.failureOf(id('Submarine'))) === 6n);
 });
 
-await step('asset tracking: together pays once, with no transaction of a user; everything else pays nothing', async () => {
+await step('asset tracking: pays once on arrival without a user transaction, and not otherwise', async () => {
   const { mappingId } = await world.define('models/position/model.json', 'models/position/owntracks.mapping.json');
   const [container, retailer] = [await world.device('container'), await world.device('retailer')];
   const supplier = new Wallet(id('the supplier')).address;
@@ -107,33 +107,33 @@ await step('asset tracking: together pays once, with no transaction of a user; e
   const escrow = await world.deploy(
     'examples/AssetTracking.sol', [container.thing, retailer.thing, supplier, deadline], { value: price },
   );
-  await assert.rejects(escrow.arm({ value: parseEther('0.5') }), refuses('NotAuthorized'));
+  await assert.rejects(escrow.arm({ value: parseEther('0.5') }), revertsWith('NotAuthorized'));
   for (const device of [container, retailer]) await world.grant(device, escrow, WATCH);
   await (await escrow.arm({ value: parseEther('0.5') })).wait();
 
-  // A degree of latitude is some 111,450 m there.
-  const at = (device, metres, options = {}) => {
+  // One degree of latitude is about 111,450 m at this location.
+  const at = (device, meters, options = {}) => {
     const ageMs = options.ageMs ?? 0;
     const tst = Math.floor((Date.now() - ageMs) / 1000);
-    const payload = { _type: 'location', lat: 63.4 + metres / 111450, lon: 10.4, tst };
+    const payload = { _type: 'location', lat: 63.4 + meters / 111450, lon: 10.4, tst };
     return world.message(device, payload, { mappingId, ...options });
   };
   const fired = async () => (await world.things.triggerOf(await escrow.trigger())).firings;
   await world.publish(await at(retailer, 0));
   const near = await at(container, 10, { ageMs: 70_000 });
   await world.publish(near);
-  await assert.rejects(world.publish(near), refuses('Replayed'));
-  const foreign = await at(container, 10, { signer: new Wallet(id('a stranger')), sequence: 900n });
-  await assert.rejects(world.publish(foreign), refuses('InvalidProof'));
+  await assert.rejects(world.publish(near), revertsWith('Replayed'));
+  const foreign = await at(container, 10, { signer: new Wallet(id('an unauthorized key')), sequence: 900n });
+  await assert.rejects(world.publish(foreign), revertsWith('InvalidProof'));
   await world.publish(await at(container, 500));
   await world.publish(await at(container, 51));
-  assert.deepEqual([await fired(), await balance(supplier)], [0n, 0n], 'apart, stale, replayed, wrongly signed: nothing');
+  assert.deepEqual([await fired(), await balance(supplier)], [0n, 0n], 'distant, stale, replayed and forged messages must not pay');
 
   const nonce = await owner.getNonce();
   await world.publish(await at(container, 49));
   await until('the payment', async () => (await balance(supplier)) === price);
-  assert.equal(await owner.getNonce(), nonce + 1, 'the message, and nothing else');
-  for (const metres of [55, 45, 60, 40, 69]) await world.publish(await at(container, metres));
+  assert.equal(await owner.getNonce(), nonce + 1, 'the message must be the only transaction');
+  for (const meters of [55, 45, 60, 40, 69]) await world.publish(await at(container, meters));
   assert.equal(await fired(), 1n, 'jitter across the border');
   await world.publish(await at(container, 100));
   await world.publish(await at(container, 5));
@@ -142,7 +142,7 @@ await step('asset tracking: together pays once, with no transaction of a user; e
   await assert.rejects(escrow.refund(), (error) => error.code === 'CALL_EXCEPTION');
 });
 
-await step('asset tracking: what a gateway vouches for pays nothing, and the customer gets back what is left', async () => {
+await step('asset tracking: ignores gateway-attested positions and refunds the customer', async () => {
   const { mappingId } = await world.define('models/position/model.json', 'models/position/owntracks.mapping.json');
   const [container, retailer] = [await world.device('container-2'), await world.device('retailer-2')];
   const supplier = new Wallet(id('a third supplier')).address;
@@ -153,7 +153,7 @@ await step('asset tracking: what a gateway vouches for pays nothing, and the cus
   for (const device of [container, retailer]) {
     await world.grant(device, escrow, WATCH);
     await (await world.things.assignGateways(device.thing, [owner.address])).wait();
-    await (await world.things.setVoucher(device.thing, 1)).wait();
+    await (await world.things.setMinTrustLevel(device.thing, 1)).wait();
   }
   await (await escrow.arm({ value: parseEther('0.5') })).wait();
   for (const device of [container, retailer]) {
@@ -167,29 +167,29 @@ await step('asset tracking: what a gateway vouches for pays nothing, and the cus
   });
   const before = await balance(owner.address);
   await (await escrow.refund()).wait();
-  assert.ok((await balance(owner.address)) - before > parseEther('3.49'), 'the price, and the money for watching');
+  assert.ok((await balance(owner.address)) - before > parseEther('3.49'), 'the refund must include the price and the trigger\'s deposit');
   assert.deepEqual([await balance(supplier), await balance(await escrow.getAddress())], [0n, 0n]);
 });
 
-await step('an alarm is its owner\'s, who can end it and set another', async () => {
+await step('only the owner can arm an alarm, and can disarm and rearm it', async () => {
   const { model } = await world.define('models/climate/model.json', 'models/climate/json-sensor.mapping.json');
   const sensor = await world.device('cellar-thermometer');
   const alarm = await world.deploy('examples/Alarm.sol', []);
   await world.grant(sensor, alarm, WATCH);
   const arm = (by) => by.arm(sensor.thing, model, 'http://qudt.org/vocab/quantitykind/Temperature', 30n, { value: parseEther('0.1') });
-  const stranger = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/8").connect(provider);
-  await assert.rejects(arm(alarm.connect(stranger)), refuses('NotOwner', alarm));
-  const money = async () => [...(await world.things.balanceOf(await alarm.getAddress()))];
-  for (const end of [async () => {}, async () => (await world.things.unwatch(await alarm.trigger())).wait()]) {
+  const otherAccount = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/8").connect(provider);
+  await assert.rejects(arm(alarm.connect(otherAccount)), revertsWith('NotOwner', alarm));
+  const balances = async () => [...(await world.things.balanceOf(await alarm.getAddress()))];
+  for (const end of [async () => {}, async () => (await world.things.deleteTrigger(await alarm.trigger())).wait()]) {
     await (await arm(alarm)).wait();
-    await assert.rejects(arm(alarm), refuses('AlreadyArmed', alarm));
+    await assert.rejects(arm(alarm), revertsWith('AlreadyArmed', alarm));
     await end();
     await (await alarm.disarm()).wait();
-    assert.deepEqual(await money(), [0n, 0n]);
+    assert.deepEqual(await balances(), [0n, 0n]);
   }
 });
 
-await step('encounter: each device heard the other one; one-sided, stale or wrong nonces do nothing', async () => {
+await step('encounter: requires a mutual nonce exchange and ignores one-sided, stale or wrong nonces', async () => {
   const { model, mappingId } = await world.define('examples/encounter.model.json', 'examples/encounter.mapping.json');
   const [courier, door] = [await world.device('courier'), await world.device('door')];
   const supplier = new Wallet(id('the other supplier')).address;
@@ -197,24 +197,24 @@ await step('encounter: each device heard the other one; one-sided, stale or wron
   const contract = await world.deploy('examples/Encounter.sol', [model, courier.thing, door.thing, supplier], { value: price });
   for (const device of [courier, door]) await world.grant(device, contract, WATCH);
   await (await contract.arm({ value: parseEther('0.5') })).wait();
-  const met = async (device, other, nonce, heard, options = {}) => {
-    const message = await world.message(device, { nonce, from: other.id, heard }, { mappingId, ...options });
+  const exchange = async (device, other, nonce, received, options = {}) => {
+    const message = await world.message(device, { nonce, from: other.id, received }, { mappingId, ...options });
     await world.publish(message);
     return message;
   };
   const fired = async () => (await world.things.triggerOf(await contract.trigger())).firings;
-  const first = await met(courier, door, 'a1', 'b1', { ageMs: 40_000 });
-  await met(door, courier, 'b1', 'a1', { ageMs: 40_000 });
+  const first = await exchange(courier, door, 'a1', 'b1', { ageMs: 40_000 });
+  await exchange(door, courier, 'b1', 'a1', { ageMs: 40_000 });
   assert.equal(await fired(), 0n, 'stale');
-  await assert.rejects(world.publish(first), refuses('Replayed'));
-  await met(courier, door, 'a2', 'b2');
+  await assert.rejects(world.publish(first), revertsWith('Replayed'));
+  await exchange(courier, door, 'a2', 'b2');
   assert.equal(await fired(), 0n, 'one-sided');
-  await met(door, courier, 'b2', 'not what the courier sent');
+  await exchange(door, courier, 'b2', 'not what the courier sent');
   await until('the firing', async () => (await fired()) === 1n);
   assert.deepEqual([await contract.delivered(), await balance(supplier)], [false, 0n], 'the nonces differ');
-  await met(courier, door, 'a3', 'b3');
-  assert.equal(await fired(), 1n, 'what the door said has been used');
-  await met(door, courier, 'b3', 'a3');
+  await exchange(courier, door, 'a3', 'b3');
+  assert.equal(await fired(), 1n, 'the door\'s earlier message was already consumed');
+  await exchange(door, courier, 'b3', 'a3');
   await until('the payment', async () => (await balance(supplier)) === price);
   assert.equal(await contract.delivered(), true);
   const refund = { to: await contract.getAddress(), data: contract.interface.encodeFunctionData('refund') };
@@ -222,7 +222,7 @@ await step('encounter: each device heard the other one; one-sided, stale or wron
   await provider.send('eth_call', [refund, 'latest', {}, { time: '0x' + ((await contract.deadline()) + 1n).toString(16) }]);
 });
 
-// The least of CBOR and COSE.
+// A minimal CBOR and COSE encoder.
 const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part)));
 const byteString = (data) => bytes(data.length < 24 ? [0x40 + data.length] : [0x58, data.length], data);
 const ed25519 = createPrivateKey({
@@ -237,7 +237,7 @@ function coseSign1(payload) {
   return bytes([0xd2, 0x84], header, [0xa0], byteString(payload), byteString(sign(null, toSign, ed25519)));
 }
 
-await step('data from outside: what a provider signed, and a file by its identifier', async () => {
+await step('external data: verifies a provider\'s signature and a file\'s CID', async () => {
   const service = await world.device('exchange', { price: { type: 'number' }, file: {} });
   const [gateway] = await world.gateways(service, 1);
   const setting = [0, service.thing, [coseKey], '0x'];
@@ -245,60 +245,60 @@ await step('data from outside: what a provider signed, and a file by its identif
   await (await world.database.setProvider(...setting)).wait();
   const contract = await world.deploy('examples/TrustedData.sol', [service.thing, providerId]);
   await world.grant(service, contract, READ);
-  const bring = async (requestId, result) =>
-    world.report(requestId, 0, result, [await world.answer(gateway, requestId, 0, result)]);
+  const fulfill = async (requestId, result) =>
+    world.report(requestId, 0, result, [await world.signResponse(gateway, requestId, 0, result)]);
 
   let requestId = world.requested(await (await contract.ask('price', { value: parseEther('0.1') })).wait());
   const signed = coseSign1(Buffer.from('{"price": 42}'));
-  await assert.rejects(bring(requestId, hexlify(Buffer.from('{"price": 42}'))), refuses('InvalidEvidence'));
+  await assert.rejects(fulfill(requestId, hexlify(Buffer.from('{"price": 42}'))), revertsWith('InvalidAttestation'));
   signed[signed.length - 1] ^= 1;
-  await assert.rejects(bring(requestId, hexlify(signed)), refuses('InvalidEvidence'));
+  await assert.rejects(fulfill(requestId, hexlify(signed)), revertsWith('InvalidAttestation'));
   signed[signed.length - 1] ^= 1;
-  await bring(requestId, hexlify(signed));
+  await fulfill(requestId, hexlify(signed));
   await until('the price', async () => text(await contract.data()) === '{"price": 42}');
 
   const file = Buffer.from('terms of delivery '.repeat(100));
   const cid = bytes([1, 0x55, 0x12, 0x20], createHash('sha256').update(file).digest());
   requestId = world.requested(await (await contract.askFile(cid, 18, 17, { value: parseEther('0.1') })).wait());
   const blocks = (block) => encode(['bytes[]'], [[block]]);
-  const turned = Buffer.from(file);
-  turned[1000] ^= 0x20;
-  // Nobody's signature is needed.
-  await assert.rejects(world.report(requestId, 0, blocks(turned), []), refuses('InvalidContent'));
+  const tampered = Buffer.from(file);
+  tampered[1000] ^= 0x20;
+  // The CID verifies the content, so no signature is needed.
+  await assert.rejects(world.report(requestId, 0, blocks(tampered), []), revertsWith('InvalidContent'));
   await world.report(requestId, 0, blocks(file), []);
   await until('the file', async () => text(await contract.file(cid, 18, 17).catch(() => '0x')) === 'terms of delivery');
-  assert.equal(text(await contract.data()), '{"price": 42}', 'a file is not what the provider said');
+  assert.equal(text(await contract.data()), '{"price": 42}', 'a file must not overwrite the provider\'s data');
 });
 
-await step('upgrade: the second version has the data, the first one is shut out', async () => {
+await step('upgrade: the second version inherits the data and the first loses access', async () => {
   const first = await world.deploy('examples/MyContractDB.sol', ['0x' + '00'.repeat(32)]);
   const sensor = id('urn:example:cellar');
   await (await first.register(sensor, 'cellar')).wait();
   await (await first.record(sensor, 1000n, -5n)).wait();
   const second = await world.deploy('examples/MyContractDBV2.sol', [await first.database()]);
-  await assert.rejects(second.record(sensor, 2000n, 1n), refuses('NotAuthorized'));
-  for (const nobody of ['0x' + '00'.repeat(20), await first.getAddress()]) {
-    await assert.rejects(first.handOver(nobody), refuses('InvalidSuccessor', first));
+  await assert.rejects(second.record(sensor, 2000n, 1n), revertsWith('NotAuthorized'));
+  for (const invalidSuccessor of ['0x' + '00'.repeat(20), await first.getAddress()]) {
+    await assert.rejects(first.handOver(invalidSuccessor), revertsWith('InvalidSuccessor', first));
   }
   await (await first.handOver(await second.getAddress())).wait();
   assert.deepEqual([...(await second.latest(sensor))], [1000n, -5n]);
-  assert.equal((await second.sensorOf(sensor)).place, 'cellar');
-  await assert.rejects(first.record(sensor, 2000n, 1n), refuses('NotAuthorized'));
+  assert.equal((await second.sensorOf(sensor)).location, 'cellar');
+  await assert.rejects(first.record(sensor, 2000n, 1n), revertsWith('NotAuthorized'));
   await (await second.setAlarm(sensor, 30n)).wait();
   const receipt = await (await second.record(sensor, 3000n, 31n)).wait();
   assert.ok(receipt.logs.some((log) => second.interface.parseLog(log)?.name === 'Alarm'));
   assert.deepEqual([await first.isActive(), await second.isActive()], [false, true]);
 });
 
-await step('a company finds its shipments by customer, and tools read them by their columns', async () => {
+await step('queries shipments by customer and reads their columns over JSON-RPC', async () => {
   const freight = await world.deploy('examples/Freight.sol', ['0x' + '00'.repeat(32)]);
   const customers = [1, 2].map((number) => new Wallet(id(`customer ${number}`)).address);
   const shipment = (customer, status) => ({
     status, changed: 1, grams: 12_500, customer, carrier: owner.address, created: 1, price: 129_900,
     origin: id('Oslo'), destination: id('Bergen'), documents: id('papers'),
   });
-  for (const [place, status] of [[0, 1], [1, 1], [0, 2]]) {
-    await (await freight.create(shipment(customers[place], status))).wait();
+  for (const [index, status] of [[0, 1], [1, 1], [0, 2]]) {
+    await (await freight.create(shipment(customers[index], status))).wait();
   }
   await (await freight.setStatus(1, 3)).wait();
   const { ids, rows: found } = await freight.ofCustomer(customers[0], 0, 10);
@@ -315,7 +315,7 @@ await step('a company finds its shipments by customer, and tools read them by th
   assert.equal(entries[0].value, '0x039236ac00a410c8');
 });
 
-await step('the development validator votes for a gateway; then files need no thing, and the longest is kept', async () => {
+await step('a gateway approved by governance fetches a file of the maximum size without a thing', async () => {
   const { validators } = await provider.send('pervade_getValidators', []);
   const governance = new Contract('0x0000000000000000000000000000000000007104', compile(library, 'IGovernance.sol').abi, provider);
   const gateway = new Wallet(id('a gateway of the chain'));
@@ -327,9 +327,9 @@ await step('the development validator votes for a gateway; then files need no th
     await (await owner.sendTransaction({ to: owner.address })).wait();
     return (await governance.gateways()).includes(gateway.address);
   });
-  const nothing = '0x' + '00'.repeat(32);
-  const contract = await world.deploy('examples/TrustedData.sol', [nothing, nothing]);
-  // As long as a value can be: what the contract sets aside pays for keeping it.
+  const zero = '0x' + '00'.repeat(32);
+  const contract = await world.deploy('examples/TrustedData.sol', [zero, zero]);
+  // Use the maximum value size, to check that the contract's deposit covers storing it.
   const file = Buffer.from('0123456789abcdef'.repeat(24 * 64));
   const cid = bytes([1, 0x55, 0x12, 0x20], createHash('sha256').update(file).digest());
   const requestId = world.requested(await (await contract.askFile(cid, 0, 0, { value: parseEther('0.1') })).wait());

@@ -1,4 +1,4 @@
-// What people meet first: default settings of ethers and viem, and well-known transactions.
+// Tests what new users try first: ethers and viem with default settings, and well-known transactions.
 import { JsonRpcProvider, HDNodeWallet, Mnemonic, Transaction, concat, getCreate2Address, keccak256, zeroPadValue } from 'ethers';
 import { createPublicClient, createWalletClient, http as transport } from 'viem';
 import { mnemonicToAccount } from 'viem/accounts';
@@ -7,13 +7,13 @@ import { MNEMONIC, assert, endpoints, finish, step } from './report.mjs';
 const { http } = endpoints();
 const friend = '0x00000000000000000000000000000000000de4a7';
 const CREATE2_DEPLOYER = '0x4e59b44847b379578588920cA78FbF26c0B4956C';
-/// Blocks come within milliseconds; both libraries look every four seconds.
+/// Blocks are produced within milliseconds, but both libraries poll every four seconds by default.
 const WAIT_MS_MAX = 1000;
 
 async function quickly(work) {
-  const begun = performance.now();
+  const started = performance.now();
   const result = await work();
-  const elapsed = performance.now() - begun;
+  const elapsed = performance.now() - started;
   assert.ok(elapsed < WAIT_MS_MAX, `took ${Math.round(elapsed)} ms`);
   return result;
 }
@@ -21,12 +21,12 @@ async function quickly(work) {
 const provider = new JsonRpcProvider(http);
 const wallet = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/5").connect(provider);
 
-await step('ethers waits for a receipt less than a second', async () => {
+await step('ethers gets a receipt within a second', async () => {
   const sent = await wallet.sendTransaction({ to: friend, value: 1n });
   assert.equal((await quickly(() => sent.wait())).status, 1);
 });
 
-await step('viem waits for a receipt less than a second', async () => {
+await step('viem gets a receipt within a second', async () => {
   const account = mnemonicToAccount(MNEMONIC, { addressIndex: 6 });
   const hash = await createWalletClient({ account, transport: transport(http) }).sendTransaction({ to: friend, value: 1n, chain: null });
   const client = createPublicClient({ transport: transport(http) });
@@ -38,15 +38,15 @@ await step('a development node signs for its accounts', async () => {
   assert.equal((await (await signer.sendTransaction({ to: friend, value: 1n })).wait()).status, 1);
 });
 
-await step('deploys with a salt through the contract that is on every chain', async () => {
-  const code = '0x6001600c60003960016000f300'; // a contract of one byte
+await step('deploys through the standard CREATE2 deployer', async () => {
+  const code = '0x6001600c60003960016000f300'; // Deploys a one-byte contract.
   const salt = zeroPadValue('0x07', 32);
   const signer = await provider.getSigner(8);
   await (await signer.sendTransaction({ to: CREATE2_DEPLOYER, data: concat([salt, code]) })).wait();
   assert.equal(await provider.getCode(getCreate2Address(CREATE2_DEPLOYER, salt, keccak256(code))), '0x00');
 });
 
-await step('takes a transaction that is valid on every chain', async () => {
+await step('accepts a transaction without a chain ID', async () => {
   const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/9").connect(provider);
   const transaction = Transaction.from({
     type: 0, nonce: await owner.getNonce(), to: friend, value: 1n, gasLimit: 21000n, gasPrice: (await provider.getFeeData()).gasPrice * 2n,

@@ -1,9 +1,10 @@
-# What runs clients on a fresh development node shares this: `begin NODE`, `client NAME COMMAND...` for each, `end`.
+# Runs clients against a fresh development node. Call `setup NODE`, then `client NAME COMMAND...` for each client, then
+# `summarize`.
 passed=0
 failed=0
 
-# begin PERVADE_BINARY or begin --url HTTP_URL WS_URL: sets $http and $ws.
-begin() {
+# `setup PERVADE_BINARY` or `setup --url HTTP_URL WS_URL` sets $http and $ws.
+setup() {
   if [ "$1" = --url ]; then
     http=$2
     ws=$3
@@ -21,44 +22,44 @@ start() {
       .then(ports => { console.log(ports.join(" ")); servers.forEach(server => server.close()); });')
   http=http://127.0.0.1:${ports[0]}
   ws=ws://127.0.0.1:${ports[1]}
-  folder=$(mktemp -d)
-  "$1" node --dev --datadir "$folder/data" --http.port "${ports[0]}" --ws.port "${ports[1]}" > "$folder/log" 2>&1 &
+  directory=$(mktemp -d)
+  "$1" node --dev --datadir "$directory/data" --http.port "${ports[0]}" --ws.port "${ports[1]}" > "$directory/log" 2>&1 &
   node=$!
-  trap 'kill "$node" 2>/dev/null || true; wait "$node" 2>/dev/null || true; rm -rf "$folder"' EXIT
+  trap 'kill "$node" 2>/dev/null || true; wait "$node" 2>/dev/null || true; rm -rf "$directory"' EXIT
   for _ in $(seq 300); do
     curl --silent --fail --output /dev/null --header 'content-type: application/json' \
       --data '{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}' "$http" && return
     kill -0 "$node" 2>/dev/null || break
     sleep 0.1
   done
-  echo "the node does not answer:"
-  tail -20 "$folder/log"
+  echo "the node is not responding:"
+  tail -20 "$directory/log"
   exit 1
 }
 
 # client NAME COMMAND...
 client() {
-  local name=$1 begun=$SECONDS output status line
+  local name=$1 started=$SECONDS output status line
   shift
   echo "== $name"
-  # Every client ends with a line of its own counts; one that does not has died.
+  # Every client prints its counts on the last line. A client that does not has crashed.
   output=$(timeout "${CLIENT_S_MAX:-300}" "$@" 2>&1) && status=0 || status=$?
   echo "$output"
-  echo "== $name: $((SECONDS - begun)) s"
+  echo "== $name: $((SECONDS - started)) s"
   line=$(tail -1 <<<"$output")
   if [[ $line =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
     passed=$((passed + BASH_REMATCH[1]))
     failed=$((failed + BASH_REMATCH[2]))
   else
-    echo "$name ended early with status $status"
+    echo "$name exited early with status $status"
     failed=$((failed + 1))
   fi
 }
 
-end() {
+summarize() {
   if [ -n "${node:-}" ] && ! kill -0 "$node" 2>/dev/null; then
-    echo "the node died:"
-    tail -20 "$folder/log"
+    echo "the node exited unexpectedly:"
+    tail -20 "$directory/log"
     failed=$((failed + 1))
   fi
   echo "$passed passed, $failed failed"

@@ -1,4 +1,4 @@
-// ethers v6 against a development node.
+// Tests ethers v6 against a development node.
 import { readFileSync } from 'node:fs';
 import { HDNodeWallet, JsonRpcProvider, Mnemonic, WebSocketProvider, Contract, ContractFactory, NonceManager } from 'ethers';
 import { verifyProof } from './proof.mjs';
@@ -6,7 +6,7 @@ import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
 
 const { http, ws } = endpoints();
 const token = JSON.parse(readFileSync(new URL('../contracts/Token.json', import.meta.url)));
-// `cacheTimeout: -1`: ethers otherwise answers a repeated question from its own memory for 250 ms.
+// `cacheTimeout: -1` disables the 250 ms cache that ethers uses for repeated requests.
 const provider = new JsonRpcProvider(http, undefined, { cacheTimeout: -1, pollingInterval: 50 });
 const wallet = (index) =>
   HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), `m/44'/60'/0'/0/${index}`).connect(provider);
@@ -50,7 +50,7 @@ await step('transfers tokens and finds the event in the receipt', async () => {
   assert.ok((await contract.balanceOf(friend)) >= 500n);
 });
 
-await step('approves and spends in the name of another', async () => {
+await step('approves and spends an allowance', async () => {
   await (await contract.approve(spender.address, 300n)).wait();
   await (await contract.connect(spender).transferFrom(owner.address, friend, 300n)).wait();
   assert.equal(await contract.allowance(owner.address, spender.address), 0n);
@@ -62,7 +62,7 @@ await step('queries past logs by topic', async () => {
   assert.equal((await contract.queryFilter(contract.filters.Transfer(spender.address))).length, 0);
 });
 
-await step('estimates gas close to what is used', async () => {
+await step('estimates gas close to the actual use', async () => {
   const estimate = await contract.transfer.estimateGas(friend, 1n);
   const receipt = await (await contract.transfer(friend, 1n, { gasLimit: estimate })).wait();
   assert.equal(receipt.status, 1);
@@ -140,7 +140,7 @@ await step('follows blocks and logs by WebSocket', async () => {
   }
 });
 
-await step('a foreign trie accepts the proofs', async () => {
+await step('an independent trie implementation verifies the proofs', async () => {
   const block = await provider.send('eth_getBlockByNumber', ['latest', false]);
   const address = await contract.getAddress();
   const slot = (index) => '0x' + index.toString(16).padStart(64, '0');

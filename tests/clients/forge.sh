@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# foundry's `forge` against a development node: forge.sh HTTP_URL. The compiler is the npm package's, behind solc.mjs.
+# Tests Foundry's `forge` against a development node: forge.sh HTTP_URL. It compiles with the npm package, through
+# solc.mjs.
 cd "$(dirname "$0")/forge" && . ../report.sh
 export FOUNDRY_OFFLINE=true KEY=0x7c852118294e51e653712a81e05800f419141751be58f605c371e15141b007a6
-# Of the packages for this platform: the launchers of the general ones swallow the exit status.
+# Use the platform-specific binaries, because the generic launchers discard the exit status.
 forge() { ../node_modules/@foundry-rs/forge-*/bin/forge "$@"; }
 cast() { ../node_modules/@foundry-rs/cast-*/bin/cast "$@" --rpc-url "$url"; }
 url=$1
@@ -33,11 +34,11 @@ script() {
 }
 step 'deploys and uses a token with forge script --broadcast' script
 
-# Foundry executes by itself, also on a fork: stand-ins answer in place of the precompiles.
+# Foundry uses its own EVM, even on a fork, so mocks replace the precompiles.
 tests() {
   forge test --use ../solc.mjs
   forge test --use ../solc.mjs --fork-url "$url"
 }
-step 'tests a contract that asks a thing, without and with a fork' tests
+step 'tests a contract that reads a thing, with and without a fork' tests
 
 finish

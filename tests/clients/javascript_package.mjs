@@ -1,4 +1,4 @@
-// clients/javascript against a development node: what a device says, from its key to a contract's row.
+// Tests the JavaScript SDK against a development node.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ const [account, payer] = [4, 5].map((addressIndex) => mnemonicToAccount(MNEMONIC
 const client = createWalletClient({ account, transport: httpTransport(http) }).extend(pervadeActions);
 const reader = createPublicClient({ transport: httpTransport(http), pollingInterval: 50, cacheTime: 0 });
 const chainId = await reader.getChainId();
-const folder = mkdtempSync(join(tmpdir(), 'pervade-client-'));
+const directory = mkdtempSync(join(tmpdir(), 'pervade-client-'));
 const DATABASE = '0x0000000000000000000000000000000000007102';
 const [TEMPERATURE, HUMIDITY] = ['Temperature', 'RelativeHumidity'].map((name) => `http://qudt.org/vocab/quantitykind/${name}`);
 const description = {
@@ -33,7 +33,7 @@ const description = {
 const file = (name) => readFileSync(new URL(`models/climate/${name}`, library), 'utf8');
 const climate = { mapping: file('json-sensor.mapping.json'), model: file('model.json') };
 
-/// A registered device, with an id that no run before has used.
+/// Registers a device with an ID that is unique across runs.
 async function registered(name, key = secp256k1Key()) {
   const device = new Device({ id: `urn:example:javascript:${name}:${Date.now()}`, key, chainId });
   await client.registerThing({ device, description });
@@ -42,11 +42,11 @@ async function registered(name, key = secp256k1Key()) {
 
 async function collect(all) {
   const found = [];
-  for await (const one of all) found.push(one);
+  for await (const item of all) found.push(item);
   return found;
 }
 
-const refuses = (name) => (error) => {
+const revertsWith = (name) => (error) => {
   assert.ok(error instanceof BaseError, error);
   assert.equal(error.walk((cause) => cause instanceof ContractFunctionRevertedError)?.data?.errorName, name);
   return true;
@@ -59,8 +59,8 @@ async function call(address, abi, functionName, args, value) {
   return receipt;
 }
 
-await step('signs as all clients do', async () => {
-  const lines = readFileSync(new URL('../../clients/messages.jsonl', import.meta.url), 'utf8').trim().split('\n');
+await step('signs the shared test vectors', async () => {
+  const lines = readFileSync(new URL('../../sdk/vectors/messages.jsonl', import.meta.url), 'utf8').trim().split('\n');
   assert.deepEqual(lines.map((line) => JSON.parse(line).keyType), keyTypes);
   for (const line of lines) {
     const { publicKey, generation, message, cose, ...file } = JSON.parse(line);
@@ -69,7 +69,7 @@ await step('signs as all clients do', async () => {
     const expected = messageFromJson(JSON.stringify(message));
     const { payload, mappingId: mapping, sequence, observedAtMs } = expected;
     const signed = await device.sign(hexToBytes(payload), { mapping, sequence, observedAtMs });
-    // Some append to r and s which of two keys it is.
+    // The vectors may end with a recovery ID, which this SDK omits.
     assert.deepEqual(signed, { ...expected, signature: expected.signature.slice(0, 130) });
     assert.deepEqual(messageFromJson(messageToJson(signed)), signed);
     const withCose = await Device.fromJson(line, generation, { cose: true }).sign(hexToBytes(payload), { mapping, sequence, observedAtMs });
@@ -79,50 +79,51 @@ await step('signs as all clients do', async () => {
   }
 });
 
-await step('reads the file of pervade device new', () => {
+await step('reads a file from `pervade device new`', () => {
   const text = JSON.stringify({ id: 'urn:example:device:7', keyType: 'ed25519', key: `0x${'07'.repeat(32)}`, chainId: 1337 });
   const device = Device.fromJson(text);
   assert.deepEqual([device.id, device.chainId, device.key.publicKey], ['urn:example:device:7', 1337, ed25519Key(`0x${'07'.repeat(32)}`).publicKey]);
 });
 
-await step('a value comes from a device of each kind of key', async () => {
+await step('publishes and reads values with each key type', async () => {
   const mapping = await client.defineMapping(climate);
   for (const key of [secp256k1Key(), p256Key(), ed25519Key()]) {
     const device = await registered('cellar', key);
     assert.deepEqual(await client.getLatest({ thing: device }), {});
     await client.publishMessage(await device.sign({ temperature: 21.5, humidity: 40 }, { mapping }));
-    // An older one that comes late is history, not the latest.
+    // A late observation is added to the history but does not replace the latest value.
     const late = await client.publishMessage(await device.sign({ temperature: -3.25 }, { mapping, observedAtMs: 1700000000000 }));
     const latest = await client.getLatest({ thing: device.id });
-    assert.deepEqual(Object.entries(latest).map(([name, said]) => [name, said.value]), [[TEMPERATURE, 21.5], [HUMIDITY, 40]]);
+    assert.deepEqual(Object.entries(latest).map(([name, { value }]) => [name, value]), [[TEMPERATURE, 21.5], [HUMIDITY, 40]]);
     assert.deepEqual([latest[TEMPERATURE].exact, latest[TEMPERATURE].unit], [{ number: 2150n, exponent: -2 }, 'Cel']);
-    const said = await collect(client.getObservations({ thing: device, property: TEMPERATURE }));
-    assert.deepEqual(said.map(({ value }) => value), [21.5, -3.25]);
-    assert.deepEqual([said[1].transactionHash, said[1].voucher, said[1].time.getUTCFullYear()], [late.transactionHash, 'thing', 2023]);
+    const observations = await collect(client.getObservations({ thing: device, property: TEMPERATURE }));
+    assert.deepEqual(observations.map(({ value }) => value), [21.5, -3.25]);
+    assert.deepEqual([observations[1].transactionHash, observations[1].trustLevel, observations[1].time.getUTCFullYear()], [late.transactionHash, 'device', 2023]);
     assert.equal((await client.getObservations({ thing: device, newestFirst: true }).next()).value.value, -3.25);
   }
 });
 
-await step('says in words what the chain refuses', async () => {
-  const device = await registered('refused');
+await step('explains reverts', async () => {
+  const device = await registered('reverts');
   const message = await device.sign('21.5');
   await client.publishMessage(message);
-  await assert.rejects(client.publishMessage(message), refuses('Replayed'));
-  const wrong = { ...description, properties: { temperature: { forms: [] } } };
-  await assert.rejects(client.registerThing({ device, description: wrong }), refuses('InvalidDescription'));
-  // What one owns already is changed.
+  await assert.rejects(client.publishMessage(message), revertsWith('Replayed'));
+  const invalid = { ...description, properties: { temperature: { forms: [] } } };
+  await assert.rejects(client.registerThing({ device, description: invalid }), revertsWith('InvalidDescription'));
+  await assert.rejects(client.registerThing({ device, description: invalid }), /InvalidDescription: .* Details: .*forms/);
+  // Registering an owned device again updates its description.
   await client.registerThing({ device, description: { ...description, title: 'Attic' } });
   const read = { address: THINGS_ADDRESS, abi: thingsAbi, functionName: 'thingOf', args: [device.thing] };
   assert.ok((await reader.readContract(read))[5].includes(stringToHex('"Attic"').slice(2)));
 });
 
-await step('watches what a thing says', async () => {
+await step('watches observations', async () => {
   const mapping = await client.defineMapping(climate);
   const device = await registered('watched');
   await client.publishMessage(await device.sign({ temperature: 1 }, { mapping }));
   const values = [];
   const fromBlock = (await reader.getBlockNumber()) + 1n;
-  const heard = new Promise((resolve, reject) => {
+  const received = new Promise((resolve, reject) => {
     const unwatch = client.watchObservations({
       thing: device, fromBlock, pollingInterval: 20, onError: reject,
       onObservation: ({ value }) => {
@@ -131,30 +132,30 @@ await step('watches what a thing says', async () => {
     });
   });
   for (const temperature of [2, 3, 4]) await client.publishMessage(await device.sign({ temperature }, { mapping }));
-  await heard;
+  await received;
   assert.deepEqual(values, [2, 3, 4]);
 });
 
-/// A reader some of whose questions are answered here, by the method's name, and not by the node.
-function changed(answers) {
+/// Returns a client whose `overrides` intercept JSON-RPC methods by name.
+function intercepted(overrides) {
   const { request } = httpTransport(http)({ retryCount: 0 });
-  const answer = ({ method, params }) => {
-    const ask = () => request({ method, params });
-    return answers[method] ? answers[method](ask, params) : ask();
+  const handle = ({ method, params }) => {
+    const forward = () => request({ method, params });
+    return overrides[method] ? overrides[method](forward, params) : forward();
   };
-  return createPublicClient({ transport: custom({ request: answer }, { retryCount: 0 }), pollingInterval: 20, cacheTime: 0 });
+  return createPublicClient({ transport: custom({ request: handle }, { retryCount: 0 }), pollingInterval: 20, cacheTime: 0 });
 }
 
-await step('watches nothing twice while the index is behind', async () => {
+await step('does not repeat observations while the index lags', async () => {
   const mapping = await client.defineMapping(climate);
   const device = await registered('behind');
   await client.publishMessage(await device.sign({ temperature: 1 }, { mapping }));
   const head = await reader.getBlockNumber();
   await client.publishMessage(await device.sign({ temperature: 2 }, { mapping }));
-  let asked = 0;
-  const behind = (ask) => ((asked += 1) === 1 ? { observations: [], toBlock: toHex(head - 1n), next: null } : ask());
+  let requestCount = 0;
+  const behind = (forward) => ((requestCount += 1) === 1 ? { observations: [], toBlock: toHex(head - 1n), next: null } : forward());
   const value = await new Promise((resolve, reject) => {
-    const unwatch = changed({ pervade_getObservations: behind }).extend(pervadeActions).watchObservations({
+    const unwatch = intercepted({ pervade_getObservations: behind }).extend(pervadeActions).watchObservations({
       thing: device, fromBlock: head + 1n, pollingInterval: 20, onError: reject,
       onObservation: (observation) => {
         unwatch();
@@ -165,36 +166,36 @@ await step('watches nothing twice while the index is behind', async () => {
   assert.equal(value, 2);
 });
 
-await step('a contract asks a thing', async () => {
+await step('waits for the result of a request', async () => {
   const { abi, bytecode } = compile(library, 'examples/Thermometer.sol');
   const device = await registered('asked');
   const gateway = privateKeyToAccount(generatePrivateKey());
   const { contractAddress: address } = await reader.waitForTransactionReceipt({ hash: await client.deployContract({ abi, bytecode, args: [device.id], chain: null }) });
-  await client.grantThing({ thing: device, contract: address, may: ['read'] });
+  await client.grantThing({ thing: device, contract: address, operations: ['read'] });
   await call(THINGS_ADDRESS, thingsAbi, 'assignGateways', [device.thing, [gateway.address]]);
   const receipt = await call(address, abi, 'ask', [], parseEther('0.1'));
-  const answered = client.waitForAnswer({ receipt });
+  const pendingResult = client.waitForResult({ receipt });
   const [[requestId]] = await reader.readContract({ address: THINGS_ADDRESS, abi: thingsAbi, functionName: 'pending', args: [device.thing, 0n, 1n] });
   const result = stringToHex('21.5');
-  const said = { requestId, attempt: 1, code: 0, resultHash: keccak256(result), observedAtMs: BigInt(Date.now()) };
+  const fields = { requestId, attempt: 1, code: 0, resultHash: keccak256(result), observedAtMs: BigInt(Date.now()) };
   const signature = await gateway.signTypedData({
-    domain: { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS_ADDRESS }, primaryType: 'Answer', message: said,
+    domain: { name: 'Pervade', version: '1', chainId, verifyingContract: THINGS_ADDRESS }, primaryType: 'ThingResponse', message: fields,
     types: {
-      Answer: [
+      ThingResponse: [
         { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
         { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
       ],
     },
   });
-  const answer = ['uint32 attempt', 'uint16 code', 'bytes result', 'bytes32 resultHash', 'uint64 observedAtMs', 'bytes signature'];
-  const components = answer.map((member) => ({ type: member.split(' ')[0], name: member.split(' ')[1] }));
-  const proof = encodeAbiParameters([{ type: 'address' }, { type: 'tuple[]', components }], [account.address, [{ ...said, result: '0x', signature }]]);
+  const members = ['uint32 attempt', 'uint16 code', 'bytes result', 'bytes32 resultHash', 'uint64 observedAtMs', 'bytes signature'];
+  const components = members.map((member) => ({ type: member.split(' ')[0], name: member.split(' ')[1] }));
+  const proof = encodeAbiParameters([{ type: 'address' }, { type: 'tuple[]', components }], [account.address, [{ ...fields, result: '0x', signature }]]);
   await call(THINGS_ADDRESS, thingsAbi, 'report', [requestId, 0, result, proof]);
-  assert.deepEqual(await answered, { requestId, status: 'fulfilled', code: 0, result });
+  assert.deepEqual(await pendingResult, { requestId, status: 'fulfilled', code: 0, result });
   assert.equal(await reader.readContract({ address, abi, functionName: 'reading' }), '21.5');
 });
 
-/// A new database of the account, with a table.
+/// Creates a database that the account owns, with one table.
 async function database(columns) {
   const [salt, table] = [generatePrivateKey(), keccak256(stringToHex('table'))];
   await call(DATABASE, contractDatabaseAbi, 'open', [salt]);
@@ -204,335 +205,335 @@ async function database(columns) {
 }
 
 await step('reads rows and series', async () => {
-  const place = await database('int16 degrees, bytes2 country, string town');
+  const target = await database('int16 degrees, bytes2 country, string town');
   const towns = ['Oslo', 'Łódź'];
   for (const town of towns) {
     const text = toHex(new TextEncoder().encode(town));
     const row = encodePacked(['int16', 'bytes2', 'uint16', 'bytes'], [-7, '0x5858', text.length / 2 - 1, text]);
-    await call(DATABASE, contractDatabaseAbi, 'add', [place.database, place.table, row]);
+    await call(DATABASE, contractDatabaseAbi, 'add', [target.database, target.table, row]);
   }
-  const rows = await collect(client.getRows(place));
+  const rows = await collect(client.getRows(target));
   assert.deepEqual(rows.map(({ fields }) => fields), towns.map((town) => ({ degrees: -7n, country: '0x5858', town })));
   const series = keccak256(stringToHex('series'));
-  await call(DATABASE, contractDatabaseAbi, 'appendMany', [place.database, series, [10n, 20n, 30n], ['0x0a', '0x0b', '0x0c']]);
-  const entries = await collect(client.getEntries({ database: place.database, series, fromMs: 15n }));
+  await call(DATABASE, contractDatabaseAbi, 'appendMany', [target.database, series, [10n, 20n, 30n], ['0x0a', '0x0b', '0x0c']]);
+  const entries = await collect(client.getEntries({ database: target.database, series, fromMs: 15n }));
   assert.deepEqual(entries, [{ timeMs: 20n, value: '0x0b' }, { timeMs: 30n, value: '0x0c' }]);
 });
 
-/// A link that breaks at a question, before the node has it or when the answer should come, and does not come back.
+/// Returns a client whose connection fails permanently at the given request, before or after the node receives it.
 function unreliable(breaksAt, hasArrived) {
   let left = breaksAt;
   const request = async ({ method, params }) => {
     left -= 1;
-    if (left < 0 || (left === 0 && !hasArrived)) throw new Error('no link');
+    if (left < 0 || (left === 0 && !hasArrived)) throw new Error('connection failed');
     const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method, params });
-    const answer = await (await fetch(http, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).json();
-    if (left === 0) throw new Error('no link');
-    if (answer.error) throw Object.assign(new Error(answer.error.message), answer.error);
-    return answer.result;
+    const response = await (await fetch(http, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).json();
+    if (left === 0) throw new Error('connection failed');
+    if (response.error) throw Object.assign(new Error(response.error.message), response.error);
+    return response.result;
   };
   return createPublicClient({ transport: custom({ request }, { retryCount: 0 }) });
 }
 
-const add = (place, text) => ({
-  to: DATABASE, data: encodeFunctionData({ abi: contractDatabaseAbi, functionName: 'add', args: [place.database, place.table, stringToHex(text)] }),
+const add = (target, text) => ({
+  to: DATABASE, data: encodeFunctionData({ abi: contractDatabaseAbi, functionName: 'add', args: [target.database, target.table, stringToHex(text)] }),
 });
 
-await step('an outbox brings each once and in order, whatever breaks', async () => {
-  const [device, place] = [await registered('outbox'), await database()];
-  await call(DATABASE, contractDatabaseAbi, 'setWriter', [place.database, place.table, payer.address, true]);
-  const path = join(folder, 'outbox');
-  let box = await Outbox.open(path);
+await step('the outbox delivers once and in order despite connection failures', async () => {
+  const [device, target] = [await registered('outbox'), await database()];
+  await call(DATABASE, contractDatabaseAbi, 'setWriter', [target.database, target.table, payer.address, true]);
+  const path = join(directory, 'outbox');
+  let outbox = await Outbox.open(path);
   const sequences = [];
   for (const number of [0, 1, 2]) {
-    await box.putCall(add(place, `row ${number}`));
+    await outbox.putCall(add(target, `row ${number}`));
     const messages = await Promise.all(['a', 'b'].map((part) => device.sign(`${number} ${part}`)));
-    await Promise.all(messages.map((message) => box.put(message)));
+    await Promise.all(messages.map((message) => outbox.put(message)));
     sequences.push(...messages.map(({ sequence }) => sequence));
   }
-  await box.close();
-  // A process that ends at any question, with half a record of what it was writing; and another one that goes on with the file.
+  await outbox.close();
+  // Simulate a crash with a partial record at each request in turn, and reopen the file each time.
   let breaksAt = 0;
   for (let isDone = false; !isDone; ) {
     breaksAt += 1;
-    box = await Outbox.open(path);
+    outbox = await Outbox.open(path);
     try {
-      await collect(box.deliver({ client: unreliable(1 + (breaksAt >> 1), breaksAt % 2 === 1), account: payer, pollingInterval: 10 }));
+      await collect(outbox.deliver({ client: unreliable(1 + (breaksAt >> 1), breaksAt % 2 === 1), account: payer, pollingInterval: 10 }));
       isDone = true;
     } catch (error) {
-      assert.match(String(error), /no link/);
-      await box.close();
-      appendFileSync(path, '{"landed":[1,2,3');
+      assert.match(String(error), /connection failed/);
+      await outbox.close();
+      appendFileSync(path, '{"completed":[1,2,3');
     }
   }
   assert.ok(breaksAt > 10, breaksAt);
-  assert.equal(box.size, 0);
-  await box.close();
-  assert.deepEqual((await collect(client.getRows(place))).map(({ value }) => value), ['row 0', 'row 1', 'row 2'].map((text) => stringToHex(text)));
+  assert.equal(outbox.size, 0);
+  await outbox.close();
+  assert.deepEqual((await collect(client.getRows(target))).map(({ value }) => value), ['row 0', 'row 1', 'row 2'].map((text) => stringToHex(text)));
   const published = await reader.getContractEvents({ address: THINGS_ADDRESS, abi: thingsAbi, eventName: 'Published', args: { thing: device.thing }, fromBlock: 0n });
   assert.deepEqual(published.map(({ args }) => args.sequence), sequences);
 });
 
-await step('an outbox tells what the chain will never take', async () => {
-  const [device, place] = [await registered('never'), await database()];
+await step('the outbox reports permanent rejections', async () => {
+  const [device, target] = [await registered('never'), await database()];
   const forger = new Device({ id: device.id, key: secp256k1Key(), chainId });
-  const box = await Outbox.open(join(folder, 'never'));
+  const outbox = await Outbox.open(join(directory, 'never'));
   const repeated = await device.sign('2');
-  for (const message of [await forger.sign('1'), repeated, repeated]) await box.put(message);
-  for (const database of [keccak256(stringToHex("another's")), place.database]) await box.putCall(add({ ...place, database }, 'a row'));
-  const outcomes = (await collect(box.deliver({ client: reader, account, pollingInterval: 10 }))).map(({ id, outcome, code }) => [id, outcome, code]);
-  assert.deepEqual(outcomes, [[1, 'refused', 4], [2, 'done', 0], [3, 'done', 0], [4, 'reverted', 0], [5, 'done', 0]]);
-  await box.put(await device.sign(new Uint8Array(24 << 10)));
-  assert.deepEqual((await collect(box.deliver({ client: reader, account }))).map(({ outcome }) => outcome), ['done']);
+  for (const message of [await forger.sign('1'), repeated, repeated]) await outbox.put(message);
+  for (const database of [keccak256(stringToHex("another's")), target.database]) await outbox.putCall(add({ ...target, database }, 'a row'));
+  const outcomes = (await collect(outbox.deliver({ client: reader, account, pollingInterval: 10 }))).map(({ id, outcome, code }) => [id, outcome, code]);
+  assert.deepEqual(outcomes, [[1, 'rejected', 4], [2, 'succeeded', 0], [3, 'succeeded', 0], [4, 'reverted', 0], [5, 'succeeded', 0]]);
+  await outbox.put(await device.sign(new Uint8Array(24 << 10)));
+  assert.deepEqual((await collect(outbox.deliver({ client: reader, account }))).map(({ outcome }) => outcome), ['succeeded']);
   const longer = await device.sign(new Uint8Array((24 << 10) + 1));
-  assert.throws(() => box.put(longer), /24576 bytes/);
-  await box.close();
+  assert.throws(() => outbox.put(longer), /24576 bytes/);
+  await outbox.close();
 });
 
-await step('an outbox says what became of a message whose thing is in upper case', async () => {
+await step('the outbox reports the outcome of a message with an uppercase thing name', async () => {
   const { id } = await registered('upper');
   const message = await new Device({ id, key: secp256k1Key(), chainId }).sign('1');
-  const box = await Outbox.open(join(folder, 'upper'));
-  await box.put({ ...message, thing: `0x${message.thing.slice(2).toUpperCase()}` });
-  assert.deepEqual((await collect(box.deliver({ client: reader, account }))).map(({ outcome }) => outcome), ['refused']);
-  await box.close();
+  const outbox = await Outbox.open(join(directory, 'upper'));
+  await outbox.put({ ...message, thing: `0x${message.thing.slice(2).toUpperCase()}` });
+  assert.deepEqual((await collect(outbox.deliver({ client: reader, account }))).map(({ outcome }) => outcome), ['rejected']);
+  await outbox.close();
 });
 
-const outcomesOf = async (box, client = reader, by = account) =>
-  (await collect(box.deliver({ client, account: by, pollingInterval: 10 }))).map(({ id, outcome }) => [id, outcome]);
+const outcomesOf = async (outbox, client = reader, by = account) =>
+  (await collect(outbox.deliver({ client, account: by, pollingInterval: 10 }))).map(({ id, outcome }) => [id, outcome]);
 
-await step('an outbox keeps what the chain refuses for now', async () => {
-  const device = await registered('for-now');
+await step('the outbox retries temporarily rejected messages', async () => {
+  const device = await registered('temporary');
   const late = new Device({ id: `urn:example:javascript:late:${Date.now()}`, key: ed25519Key(), chainId });
-  const path = join(folder, 'for now');
-  let box = await Outbox.open(path);
-  await box.put(await late.sign('1'));
-  await box.put(await device.sign('2', { observedAtMs: Date.now() + 34_000 }));
-  await box.put(await device.sign('3'));
-  assert.deepEqual(await outcomesOf(box), [[3, 'done']]);
+  const path = join(directory, 'temporary');
+  let outbox = await Outbox.open(path);
+  await outbox.put(await late.sign('1'));
+  await outbox.put(await device.sign('2', { observedAtMs: Date.now() + 34_000 }));
+  await outbox.put(await device.sign('3'));
+  assert.deepEqual(await outcomesOf(outbox), [[3, 'succeeded']]);
   await client.registerThing({ device: late, description });
-  await box.close();
-  box = await Outbox.open(path);
-  assert.deepEqual([await outcomesOf(box), box.size], [[], 2]);
+  await outbox.close();
+  outbox = await Outbox.open(path);
+  assert.deepEqual([await outcomesOf(outbox), outbox.size], [[], 2]);
   await new Promise((resolve) => setTimeout(resolve, 5_000));
   const now = Date.now;
   try {
     Date.now = () => now() + 61_000;
-    assert.deepEqual(await outcomesOf(box), [[1, 'done'], [2, 'done']]);
+    assert.deepEqual(await outcomesOf(outbox), [[1, 'succeeded'], [2, 'succeeded']]);
   } finally {
     Date.now = now;
   }
-  await box.close();
+  await outbox.close();
 });
 
-await step('an outbox goes on after a call that halts', async () => {
-  const place = await database();
-  // Its code is one INVALID.
+await step('the outbox continues after a call that halts', async () => {
+  const target = await database();
+  // The contract's code is a single INVALID opcode.
   const hash = await client.sendTransaction({ data: '0x60fe60005360016000f3', chain: null });
   const { contractAddress: to } = await reader.waitForTransactionReceipt({ hash });
-  const box = await Outbox.open(join(folder, 'halts'));
-  await box.putCall({ to, data: '0x' });
-  await box.putCall(add(place, 'a row'));
-  assert.deepEqual(await outcomesOf(box), [[1, 'reverted'], [2, 'done']]);
-  await box.close();
+  const outbox = await Outbox.open(join(directory, 'halts'));
+  await outbox.putCall({ to, data: '0x' });
+  await outbox.putCall(add(target, 'a row'));
+  assert.deepEqual(await outcomesOf(outbox), [[1, 'reverted'], [2, 'succeeded']]);
+  await outbox.close();
 });
 
-await step('an outbox sends a message again that ran out of gas', async () => {
-  const box = await Outbox.open(join(folder, 'gas'));
-  await box.put(await (await registered('gas')).sign('1'));
-  const least = { ...account, signTransaction: (one) => account.signTransaction({ ...one, gas: one.gas < 1n << 24n ? 50_000n : one.gas }) };
-  assert.deepEqual(await outcomesOf(box, reader, least), [[1, 'done']]);
-  await box.close();
+await step('the outbox resends a message that ran out of gas', async () => {
+  const outbox = await Outbox.open(join(directory, 'gas'));
+  await outbox.put(await (await registered('gas')).sign('1'));
+  const underestimating = { ...account, signTransaction: (transaction) => account.signTransaction({ ...transaction, gas: transaction.gas < 1n << 24n ? 50_000n : transaction.gas }) };
+  assert.deepEqual(await outcomesOf(outbox, reader, underestimating), [[1, 'succeeded']]);
+  await outbox.close();
 });
 
 const broken = () => {
-  throw new Error('no link');
+  throw new Error('connection failed');
 };
 const lost = () => `0x${'00'.repeat(32)}`;
 
-/// An outbox whose link breaks when its first transaction is on its way.
-async function sent(name, entry, answers) {
-  const box = await Outbox.open(join(folder, name));
-  await (entry.to ? box.putCall(entry) : box.put(entry));
-  await assert.rejects(outcomesOf(box, changed({ eth_getTransactionReceipt: broken, ...answers })), /no link/);
-  return box;
+/// Returns an outbox whose connection failed while its first transaction was in flight.
+async function withInFlight(name, entry, overrides) {
+  const outbox = await Outbox.open(join(directory, name));
+  await (entry.to ? outbox.putCall(entry) : outbox.put(entry));
+  await assert.rejects(outcomesOf(outbox, intercepted({ eth_getTransactionReceipt: broken, ...overrides })), /connection failed/);
+  return outbox;
 }
 
-await step('an outbox runs no call twice whose receipt is gone', async () => {
-  const [device, place] = [await registered('gone'), await database()];
-  let box = await sent('gone', add(place, 'a row'));
+await step('the outbox does not repeat a call whose receipt was pruned', async () => {
+  const [device, target] = [await registered('gone'), await database()];
+  let outbox = await withInFlight('gone', add(target, 'a row'));
   await registered('newer-block');
   const head = await reader.getBlockNumber();
-  const gone = changed({ eth_getTransactionReceipt: () => null, eth_capabilities: () => ({ receipts: { oldestBlock: toHex(head) } }) });
-  assert.deepEqual(await outcomesOf(box, gone), [[1, 'unknown']]);
-  assert.equal((await collect(client.getRows(place))).length, 1);
-  await box.close();
-  // Messages count once.
-  box = await sent('gone message', await device.sign('1'));
+  const gone = intercepted({ eth_getTransactionReceipt: () => null, eth_capabilities: () => ({ receipts: { oldestBlock: toHex(head) } }) });
+  assert.deepEqual(await outcomesOf(outbox, gone), [[1, 'unknown']]);
+  assert.equal((await collect(client.getRows(target))).length, 1);
+  await outbox.close();
+  // Messages are safe to resend.
+  outbox = await withInFlight('gone message', await device.sign('1'));
   let first;
-  const goneOnce = changed({ eth_getTransactionReceipt: (ask, [hash]) => ((first ??= hash) === hash ? null : ask()) });
-  assert.deepEqual(await outcomesOf(box, goneOnce), [[1, 'done']]);
-  await box.close();
+  const goneOnce = intercepted({ eth_getTransactionReceipt: (forward, [hash]) => ((first ??= hash) === hash ? null : forward()) });
+  assert.deepEqual(await outcomesOf(outbox, goneOnce), [[1, 'succeeded']]);
+  await outbox.close();
 });
 
-await step('an outbox goes on with another account, or a chain that was begun anew', async () => {
-  const [device, place] = [await registered('anew'), await database()];
-  const ahead = { eth_getTransactionCount: async (ask) => toHex(BigInt(await ask()) + 1_000n) };
-  for (const [name, by, answers] of [['another', payer, {}], ['anew', account, ahead]]) {
-    for (const [entry, outcome] of [[add(place, 'a row'), 'unknown'], [await device.sign('1'), 'done']]) {
-      const box = await sent(`${name} ${outcome}`, entry, { eth_sendRawTransaction: lost, ...answers });
+await step('the outbox continues with another account or a restarted chain', async () => {
+  const [device, target] = [await registered('restarted'), await database()];
+  const ahead = { eth_getTransactionCount: async (forward) => toHex(BigInt(await forward()) + 1_000n) };
+  for (const [name, by, overrides] of [['another', payer, {}], ['restarted', account, ahead]]) {
+    for (const [entry, outcome] of [[add(target, 'a row'), 'unknown'], [await device.sign('1'), 'succeeded']]) {
+      const outbox = await withInFlight(`${name} ${outcome}`, entry, { eth_sendRawTransaction: lost, ...overrides });
       if (by === account) {
         await new Promise((resolve) => setTimeout(resolve, 1_000));
         await registered('newer-block');
       }
-      assert.deepEqual(await outcomesOf(box, reader, by), [[1, outcome]]);
-      await box.close();
+      assert.deepEqual(await outcomesOf(outbox, reader, by), [[1, outcome]]);
+      await outbox.close();
     }
   }
-  assert.deepEqual(await collect(client.getRows(place)), []);
+  assert.deepEqual(await collect(client.getRows(target)), []);
 });
 
-await step('an outbox goes on with a file of before', async () => {
-  const [place, path] = [await database(), join(folder, 'before')];
-  await (await sent('before', add(place, 'a row'))).close();
+await step('the outbox reads an older file without the sender', async () => {
+  const [target, path] = [await database(), join(directory, 'before')];
+  await (await withInFlight('before', add(target, 'a row'))).close();
   const old = readFileSync(path, 'utf8').replace(/,"sender":"\w+","block":"\w+","timestamp":"\w+"/, '');
   assert.ok(!old.includes('sender'));
   writeFileSync(path, old);
-  const box = await Outbox.open(path);
-  assert.deepEqual(await outcomesOf(box), [[1, 'done']]);
-  assert.equal((await collect(client.getRows(place))).length, 1);
-  await box.close();
+  const outbox = await Outbox.open(path);
+  assert.deepEqual(await outcomesOf(outbox), [[1, 'succeeded']]);
+  assert.equal((await collect(client.getRows(target))).length, 1);
+  await outbox.close();
 });
 
-await step('an outbox raises the tip with the price', async () => {
+await step('the outbox raises the tip when it raises the fee', async () => {
   const tips = [];
-  const keep = (ask, [raw]) => {
+  const keep = (forward, [raw]) => {
     tips.push(parseTransaction(raw).maxPriorityFeePerGas ?? 0n);
     return lost();
   };
   const free = { eth_maxPriorityFeePerGas: () => '0x0', eth_sendRawTransaction: keep };
-  const box = await sent('tip', await (await registered('tip')).sign('1'), free);
-  const dearer = async (ask) => {
-    const block = await ask();
+  const outbox = await withInFlight('tip', await (await registered('tip')).sign('1'), free);
+  const higherBaseFee = async (forward) => {
+    const block = await forward();
     return { ...block, baseFeePerGas: toHex(4n * BigInt(block.baseFeePerGas)) };
   };
-  const once = (...sent) => broken(keep(...sent));
-  await assert.rejects(outcomesOf(box, changed({ ...free, eth_getBlockByNumber: dearer, eth_sendRawTransaction: once })), /no link/);
+  const once = (...args) => broken(keep(...args));
+  await assert.rejects(outcomesOf(outbox, intercepted({ ...free, eth_getBlockByNumber: higherBaseFee, eth_sendRawTransaction: once })), /connection failed/);
   assert.deepEqual(tips, [0n, 1n]);
-  assert.deepEqual(await outcomesOf(box), [[1, 'done']]);
-  await box.close();
+  assert.deepEqual(await outcomesOf(outbox), [[1, 'succeeded']]);
+  await outbox.close();
 });
 
-await step('an outbox writes its file anew, and numbers go on', async () => {
-  const path = join(folder, 'long');
+await step('the outbox compacts its file and keeps increasing IDs', async () => {
+  const path = join(directory, 'long');
   const device = await registered('long');
   const message = await device.sign('the same');
-  let box = await Outbox.open(path);
-  const ids = await Promise.all(Array.from({ length: 1_050 }, () => box.put(message)));
+  let outbox = await Outbox.open(path);
+  const ids = await Promise.all(Array.from({ length: 1_050 }, () => outbox.put(message)));
   assert.equal(ids.at(-1), 1_050);
   const before = readFileSync(path).length;
-  const left = await collect(box.deliver({ client: reader, account, pollingInterval: 10 }));
+  const left = await collect(outbox.deliver({ client: reader, account, pollingInterval: 10 }));
   assert.deepEqual(left.map(({ id }) => id), ids);
   assert.ok(readFileSync(path).length < before / 3);
   await assert.rejects(Outbox.open(path), /in use/);
-  await box.close();
-  box = await Outbox.open(path);
-  assert.equal(await box.put(message), 1_051);
-  await box.close();
+  await outbox.close();
+  outbox = await Outbox.open(path);
+  assert.equal(await outbox.put(message), 1_051);
+  await outbox.close();
   writeFileSync(path, `{"put":1,"entry":{"mess\n${readFileSync(path, 'utf8')}`);
-  // The first try leaves no lock behind.
-  for (const _ of [1, 2]) await assert.rejects(Outbox.open(path), /damaged at byte 0/);
+  // The failed first attempt must release the lock.
+  for (const _ of [1, 2]) await assert.rejects(Outbox.open(path), /corrupt at byte 0/);
 });
 
 const FRIEND = '0x32953f69bd9bfF63b4B3798265fB0721290E1695';
 const DATA_BYTES_MAX = (128 << 10) - 256;
 const plain = { to: FRIEND, data: '0x' };
-const wordsOf = async (...all) => (await outcomesOf(...all)).map(([, outcome]) => outcome);
+const outcomeNames = async (...all) => (await outcomesOf(...all)).map(([, outcome]) => outcome);
 const friendsBalance = () => reader.getBalance({ address: FRIEND });
-const refusal = (words, code = -32000) => Object.assign(new Error(words), { code });
+const rpcError = (message, code = -32000) => Object.assign(new Error(message), { code });
 
-await step('an outbox keeps nothing that no chain takes', async () => {
-  const [box, message] = [await Outbox.open(join(folder, 'faulty')), await (await registered('faulty')).sign('1')];
-  for (const [words, wrong] of [
+await step('the outbox rejects invalid entries', async () => {
+  const [outbox, message] = [await Outbox.open(join(directory, 'faulty')), await (await registered('faulty')).sign('1')];
+  for (const [pattern, invalid] of [
     [/to must/, { to: '0x1234' }], [/checksum/, { to: FRIEND.replace('E', 'e') }], [/data/, { data: '0x123' }], [/data/, { data: '0xzz' }],
     [/at most/, { data: `0x${'00'.repeat(DATA_BYTES_MAX + 1)}` }], [/value/, { value: -1n }], [/value/, { value: 1n << 256n }],
     [/value/, { value: 0.5 }], [/from 21050/, { data: '0x0012', gas: 21_049n }], [/gas/, { gas: 10n ** 9n + 1n }],
-  ]) assert.throws(() => box.putCall({ ...plain, ...wrong }), words);
-  for (const [name, wrong] of Object.entries({ thing: '0x12', mappingId: undefined, payload: 'text', sequence: 1n << 64n, observedAtMs: -1n })) {
-    assert.throws(() => box.put({ ...message, [name]: wrong }), new RegExp(name));
+  ]) assert.throws(() => outbox.putCall({ ...plain, ...invalid }), pattern);
+  for (const [name, invalid] of Object.entries({ thing: '0x12', mappingId: undefined, payload: 'text', sequence: 1n << 64n, observedAtMs: -1n })) {
+    assert.throws(() => outbox.put({ ...message, [name]: invalid }), new RegExp(name));
   }
-  assert.equal(box.size, 0);
-  for (const right of [{ to: FRIEND.toLowerCase() }, { data: '0x0012', gas: 21_050n }, { data: `0x${'00'.repeat(DATA_BYTES_MAX)}` }]) {
-    await box.putCall({ ...plain, ...right });
+  assert.equal(outbox.size, 0);
+  for (const valid of [{ to: FRIEND.toLowerCase() }, { data: '0x0012', gas: 21_050n }, { data: `0x${'00'.repeat(DATA_BYTES_MAX)}` }]) {
+    await outbox.putCall({ ...plain, ...valid });
   }
-  assert.deepEqual(await wordsOf(box), ['done', 'done', 'done']);
-  await box.close();
+  assert.deepEqual(await outcomeNames(outbox), ['succeeded', 'succeeded', 'succeeded']);
+  await outbox.close();
 });
 
-await step('an outbox goes on after a call that the node refuses for good', async () => {
-  const [path, balance] = [join(folder, 'for good'), await friendsBalance()];
-  let box = await Outbox.open(path);
-  for (const gas of [(await reader.getBlock()).gasLimit + 1n, 10n ** 9n]) await box.putCall({ ...plain, value: 1n, gas });
-  await box.put(await (await registered('for-good')).sign('1'));
-  const emptyOneIsLost = (ask, [raw]) => (parseTransaction(raw).gas === 21_000n ? broken() : ask());
-  await assert.rejects(outcomesOf(box, changed({ eth_sendRawTransaction: emptyOneIsLost })), /no link/);
-  await box.close();
-  box = await Outbox.open(path);
-  const [first, second, third] = await collect(box.deliver({ client: reader, account, pollingInterval: 10 }));
-  assert.deepEqual([first.outcome, second.outcome, third.outcome, await friendsBalance()], ['refused', 'refused', 'done', balance]);
+await step('the outbox continues after a permanently rejected call', async () => {
+  const [path, balance] = [join(directory, 'permanent'), await friendsBalance()];
+  let outbox = await Outbox.open(path);
+  for (const gas of [(await reader.getBlock()).gasLimit + 1n, 10n ** 9n]) await outbox.putCall({ ...plain, value: 1n, gas });
+  await outbox.put(await (await registered('permanent')).sign('1'));
+  const loseCancellation = (forward, [raw]) => (parseTransaction(raw).gas === 21_000n ? broken() : forward());
+  await assert.rejects(outcomesOf(outbox, intercepted({ eth_sendRawTransaction: loseCancellation })), /connection failed/);
+  await outbox.close();
+  outbox = await Outbox.open(path);
+  const [first, second, third] = await collect(outbox.deliver({ client: reader, account, pollingInterval: 10 }));
+  assert.deepEqual([first.outcome, second.outcome, third.outcome, await friendsBalance()], ['rejected', 'rejected', 'succeeded', balance]);
   assert.match(first.reason, /gas limit/);
   assert.equal((await reader.getTransaction({ hash: first.transactionHash })).to, account.address.toLowerCase());
-  await box.close();
+  await outbox.close();
 });
 
-await step("an outbox does not take a node's word that a call is refused", async () => {
-  for (const [isEarly, outcome] of [[true, 'done'], [false, 'refused']]) {
-    const [box, balance] = [await Outbox.open(join(folder, `lie ${outcome}`)), await friendsBalance()];
-    await box.putCall({ ...plain, value: 1n });
-    let kept;
-    const lie = async (ask, [raw]) => {
-      if (kept) return ask();
-      kept = raw;
-      if (isEarly) await ask();
-      throw refusal('intrinsic gas too low');
+await step("the outbox confirms a reported rejection on chain", async () => {
+  for (const [isEarly, outcome] of [[true, 'succeeded'], [false, 'rejected']]) {
+    const [outbox, balance] = [await Outbox.open(join(directory, `lie ${outcome}`)), await friendsBalance()];
+    await outbox.putCall({ ...plain, value: 1n });
+    let original;
+    const falseRejection = async (forward, [raw]) => {
+      if (original) return forward();
+      original = raw;
+      if (isEarly) await forward();
+      throw rpcError('intrinsic gas too low');
     };
-    assert.deepEqual(await wordsOf(box, changed({ eth_sendRawTransaction: lie })), [outcome]);
-    await assert.rejects(reader.sendRawTransaction({ serializedTransaction: kept }), /nonce too low/);
+    assert.deepEqual(await outcomeNames(outbox, intercepted({ eth_sendRawTransaction: falseRejection })), [outcome]);
+    await assert.rejects(reader.sendRawTransaction({ serializedTransaction: original }), /nonce too low/);
     assert.equal(await friendsBalance(), balance + BigInt(isEarly));
-    await box.close();
+    await outbox.close();
   }
 });
 
-await step('an outbox keeps a call without funds until it is given up', async () => {
-  const box = await Outbox.open(join(folder, 'funds'));
-  await box.putCall({ ...plain, value: 1n << 200n });
-  await box.putCall(plain);
-  await assert.rejects(outcomesOf(box), /insufficient funds/);
-  assert.deepEqual([box.giveUp(), await wordsOf(box), box.giveUp()], [1, ['refused', 'done'], undefined]);
-  await box.close();
+await step('the outbox keeps an unfunded call until it is canceled', async () => {
+  const outbox = await Outbox.open(join(directory, 'funds'));
+  await outbox.putCall({ ...plain, value: 1n << 200n });
+  await outbox.putCall(plain);
+  await assert.rejects(outcomesOf(outbox), /insufficient funds/);
+  assert.deepEqual([outbox.giveUp(), await outcomeNames(outbox), outbox.giveUp()], [1, ['rejected', 'succeeded'], undefined]);
+  await outbox.close();
 });
 
-await step('an outbox goes on after faulty entries of an older file', async () => {
-  const [path, device] = [join(folder, 'older'), await registered('older')];
+await step('the outbox skips invalid entries in an older file', async () => {
+  const [path, device] = [join(directory, 'older'), await registered('older')];
   const messages = [await device.sign('1'), { ...(await device.sign('2')), thing: '0x12' }, await device.sign('3')];
-  const entries = [{ call: { to: '0x12', data: '0x', value: '0x0' } }, ...messages.map((one) => ({ message: messageToJson(one) }))];
+  const entries = [{ call: { to: '0x12', data: '0x', value: '0x0' } }, ...messages.map((item) => ({ message: messageToJson(item) }))];
   writeFileSync(path, entries.map((entry, index) => `${JSON.stringify({ put: index + 1, entry })}\n`).join(''));
-  const box = await Outbox.open(path);
-  assert.deepEqual(await wordsOf(box), ['refused', 'done', 'refused', 'done']);
-  await box.close();
+  const outbox = await Outbox.open(path);
+  assert.deepEqual(await outcomeNames(outbox), ['rejected', 'succeeded', 'rejected', 'succeeded']);
+  await outbox.close();
 });
 
-await step('an outbox packs no more messages than a node takes', async () => {
-  // Each is padded by 31 bytes twice.
+await step('the outbox keeps batches within the transaction size limit', async () => {
+  // The payload and the signature each get 31 bytes of padding.
   const message = { ...(await (await registered('padded')).sign(new Uint8Array(897))), signature: toHex(new Uint8Array(65)) };
-  const box = await Outbox.open(join(folder, 'padded'));
-  for (let count = 0; count < 100; count += 1) await box.put(message);
-  assert.deepEqual(await wordsOf(box), Array(100).fill('refused'));
-  await box.close();
+  const outbox = await Outbox.open(join(directory, 'padded'));
+  for (let count = 0; count < 100; count += 1) await outbox.put(message);
+  assert.deepEqual(await outcomeNames(outbox), Array(100).fill('rejected'));
+  await outbox.close();
 });
 
-await step('an outbox is open once, and free when its process is killed', async () => {
-  const [path, link] = [join(folder, 'once'), join(folder, 'link')];
+await step('the outbox is locked while open and released when its process is killed', async () => {
+  const [path, link] = [join(directory, 'once'), join(directory, 'link')];
   const program = `import { Outbox } from 'pervade-client/outbox';
     globalThis.box = await Outbox.open(process.argv[1]);
     console.log(await box.putCall(${JSON.stringify(plain)}));
@@ -545,29 +546,29 @@ await step('an outbox is open once, and free when its process is killed', async 
     other.kill('SIGKILL');
     await once(other, 'exit');
   }
-  const box = await Outbox.open(path);
+  const outbox = await Outbox.open(path);
   symlinkSync(path, link);
   for (const name of [path, link]) await assert.rejects(Outbox.open(name), /in use/);
-  assert.equal(await box.putCall(plain), 2);
-  await box.close();
-  await assert.rejects(box.putCall(plain), /closed/);
+  assert.equal(await outbox.putCall(plain), 2);
+  await outbox.close();
+  await assert.rejects(outbox.putCall(plain), /closed/);
   await (await Outbox.open(link)).close();
 });
 
-await step('an outbox brings each once to two who deliver at once', async () => {
-  const [box, balance] = [await Outbox.open(join(folder, 'at once')), await friendsBalance()];
-  await box.putCall({ ...plain, value: 1n });
-  const slow = changed({ eth_estimateGas: (ask) => new Promise((resolve) => setTimeout(resolve, 500)).then(ask) });
-  assert.deepEqual((await Promise.all([wordsOf(box), wordsOf(box, slow)])).flat(), ['done']);
+await step('the outbox delivers once under concurrent calls', async () => {
+  const [outbox, balance] = [await Outbox.open(join(directory, 'at once')), await friendsBalance()];
+  await outbox.putCall({ ...plain, value: 1n });
+  const slow = intercepted({ eth_estimateGas: (forward) => new Promise((resolve) => setTimeout(resolve, 500)).then(forward) });
+  assert.deepEqual((await Promise.all([outcomeNames(outbox), outcomeNames(outbox, slow)])).flat(), ['succeeded']);
   assert.equal(await friendsBalance(), balance + 1n);
-  await box.close();
+  await outbox.close();
 });
 
-await step('a light client says what to do without its trusted block', async () => {
-  const pruned = () => Promise.reject(refusal('pruned history unavailable', 4444));
-  for (const link of [reader, changed({ pervade_getCommitCertificate: pruned })]) {
-    const begun = LightClient.begin(link, { chainId, genesisHash: `0x${'07'.repeat(32)}` });
-    await assert.rejects(begun, /a node that has the block, or begin at a newer checkpoint/);
+await step('the light client explains a missing trusted block', async () => {
+  const pruned = () => Promise.reject(rpcError('pruned history unavailable', 4444));
+  for (const node of [reader, intercepted({ pervade_getCommitCertificate: pruned })]) {
+    const connecting = LightClient.connect(node, { chainId, genesisHash: `0x${'07'.repeat(32)}` });
+    await assert.rejects(connecting, /a node that has the block, or start from a newer checkpoint/);
   }
 });
 

@@ -1,5 +1,5 @@
-// The light client of clients/javascript, for light.sh: light.mjs FILE [URL].
-// FILE is in the format of clients/answers.jsonl. With URL a real node answers instead of the file.
+// Tests the JavaScript light client for light.sh: light.mjs FILE [URL]. FILE has the format of
+// sdk/vectors/responses.jsonl. If URL is given, responses come from that node instead of the file.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { LightClient, ProofError } from 'pervade-client/light';
@@ -8,16 +8,16 @@ import { LimitExceededRpcError, createClient, http, toHex } from 'viem';
 const [file, url] = process.argv.slice(2);
 const [chain, ...cases] = readFileSync(file, 'utf8').trim().split('\n').map((line) => JSON.parse(line));
 
-const recorded = (answers) => ({
+const recorded = (responses) => ({
   async request({ method, params: [first] }) {
-    if (method === 'eth_getLogs' && first.toBlock === answers.refusedToBlock) throw new LimitExceededRpcError(new Error('too many'));
+    if (method === 'eth_getLogs' && first.toBlock === responses.oversizedToBlock) throw new LimitExceededRpcError(new Error('too many'));
     const key = typeof first === 'string' ? `${method} ${first}` : method;
-    assert.ok(key in answers, key);
-    return answers[key];
+    assert.ok(key in responses, key);
+    return responses[key];
   },
 });
 
-const questions = {
+const queries = {
   head: (light) => Number(light.head.number),
   async account(light, address, keys) {
     const { nonce, balance, slots } = await light.getAccount({ address, slots: keys.map(BigInt) });
@@ -44,12 +44,12 @@ const questions = {
 };
 
 assert.ok(cases.length > 0);
-for (const { name, question: [kind, ...rest], answers, checkpoint, expected } of cases) {
+for (const { name, query: [kind, ...rest], responses, checkpoint, expected } of cases) {
   console.log(name);
-  const client = url ? createClient({ transport: http(url, { retryCount: 0 }) }) : recorded({ ...chain.answers, ...answers });
+  const client = url ? createClient({ transport: http(url, { retryCount: 0 }) }) : recorded({ ...chain.responses, ...responses });
   let found;
   try {
-    found = { proved: await questions[kind](await LightClient.begin(client, { ...chain, checkpoint }), ...rest) };
+    found = { proved: await queries[kind](await LightClient.connect(client, { ...chain, checkpoint }), ...rest) };
   } catch (error) {
     if (!(error instanceof ProofError)) throw error;
     console.log(' ', error.message);

@@ -1,6 +1,6 @@
-"""The light client of clients/python, for light.sh: light.py FILE [URL].
+"""Tests the Python light client for light.sh: light.py FILE [URL].
 
-FILE is in the format of clients/answers.jsonl. With URL a real node answers instead of the file.
+FILE has the format of sdk/vectors/responses.jsonl. If URL is given, responses come from that node instead of the file.
 """
 
 import json
@@ -17,18 +17,18 @@ chain, *cases = map(json.loads, pathlib.Path(sys.argv[1]).read_text().splitlines
 
 
 class Recorded(BaseProvider):
-    def __init__(self, answers):
+    def __init__(self, responses):
         super().__init__()
-        self.answers = answers
+        self.responses = responses
 
     def make_request(self, method, params):
-        if method == "eth_getLogs" and params[0]["toBlock"] == self.answers.get("refusedToBlock"):
+        if method == "eth_getLogs" and params[0]["toBlock"] == self.responses.get("oversizedToBlock"):
             return {"jsonrpc": "2.0", "id": 1, "error": {"code": -32005, "message": "too many"}}
-        return {"jsonrpc": "2.0", "id": 1, "result": self.answers[f"{method} {params[0]}" if isinstance(params[0], str) else method]}
+        return {"jsonrpc": "2.0", "id": 1, "result": self.responses[f"{method} {params[0]}" if isinstance(params[0], str) else method]}
 
 
-def ask(light, question):
-    match question:
+def run_query(light, query):
+    match query:
         case ["head"]:
             return light.head.number
         case ["account", address, slots]:
@@ -49,15 +49,15 @@ def ask(light, question):
                 logs, first = light.logs(address, topics, from_block=first)
                 found += [encode_hex(log.transaction) for log in logs]
             return found
-    raise ValueError(question)
+    raise ValueError(query)
 
 
 assert cases
 for case in cases:
     print(case["name"])
-    w3 = connect(sys.argv[2]) if sys.argv[2:] else Web3(Recorded(chain["answers"] | case["answers"]))
+    w3 = connect(sys.argv[2]) if sys.argv[2:] else Web3(Recorded(chain["responses"] | case["responses"]))
     try:
-        found = {"proved": ask(LightClient(w3, chain["chainId"], chain["genesisHash"], case.get("checkpoint")), case["question"])}
+        found = {"proved": run_query(LightClient(w3, chain["chainId"], chain["genesisHash"], case.get("checkpoint")), case["query"])}
     except ProofError as error:
         print(" ", error)
         found = {"rejected": error.part}

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Clients that trust no node: light.sh PERVADE_BINARY PYTHON. `pervade device` writes to a network of one validator, and the packages
-# for Python and JavaScript prove what it wrote. They also judge the forged answers of clients/answers.jsonl.
+# Tests the light clients: light.sh PERVADE_BINARY PYTHON. `pervade device` writes to a single-validator network, and
+# the Python and JavaScript SDKs verify the results. They also check the forged responses in
+# sdk/vectors/responses.jsonl.
 cd "$(dirname "$0")" && . ./report.sh
 pervade=$1 python=$2
 state=$(mktemp -d)
@@ -20,7 +21,7 @@ keystore=$state/node0/validator.json device=$state/device.json
 things=0x0000000000000000000000000000000000007101 databases=0x0000000000000000000000000000000000007102
 governance=0x0000000000000000000000000000000000007104 friend=0x00000000000000000000000000000000000ca570
 changed='Changed(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key)' table=$(word 1)
-# Keys with value lengths: numbered and named rows, inline and hashed.
+# Each row is a key and a value length. They cover numbered and named keys, and inline and hashed values.
 rows=("$(word 1) 31" "$(word 2) 40" "$(bytes 32) 40" "$(word $((1 << 32))) 200")
 
 start() {
@@ -38,7 +39,7 @@ start
 read -r owner public_key _ < <(call $governance 'validators()((address,bytes,uint64)[])' | tr -d '[(,)]')
 database=$(call $databases 'open(bytes32)(bytes32)' "$(word 0)" --from "$owner")
 
-# This watch lives through a restart of the node and a change of the validator set.
+# This watcher must survive a node restart and a validator set change.
 timeout 120 "$pervade" device watch "$device" $databases "$changed" --count ${#rows[@]} > "$state/events" 2> "$state/watch" &
 watch=$!
 eventually grep 'watching from' "$state/watch"
@@ -69,15 +70,15 @@ watches() {
 step 'device watch' watches
 
 explains_reverts() {
-  said=$(send $governance 'vote(uint256,bool)' 99 true 2>&1) && return 1
-  contains "$said" UnknownProposal
+  output=$(send $governance 'vote(uint256,bool)' 99 true 2>&1) && return 1
+  contains "$output" UnknownProposal
   # A contract that reverts with 0xdeadbeef.
   code=0x6c63deadbeef6000526004601cfd600052600d6013f3
   contract=$(cast send --mnemonic 'test test test test test test test test test test test junk' --create $code | awk '$1 == "contractAddress" { print $2 }')
-  said=$(call "$contract" 'open()' 2>&1) && return 1
-  contains "$said" 'execution reverted: 0xdeadbeef'
-  said=$(call $friend 'open()(bool)' 2>&1) && return 1
-  contains "$said" 'check the address'
+  output=$(call "$contract" 'open()' 2>&1) && return 1
+  contains "$output" 'execution reverted: 0xdeadbeef'
+  output=$(call $friend 'open()(bool)' 2>&1) && return 1
+  contains "$output" 'check the address'
 }
 step 'device send and call explain failures' explains_reverts
 
@@ -90,9 +91,10 @@ publishes() {
 }
 step 'device register, publish with COSE_Sign1, verify' publishes
 
-# proved NAME QUESTION VALUE [CHECKPOINT]: a line in the format of clients/answers.jsonl. Hex is quoted here.
-proved() { sed -E 's/0x[0-9a-fA-F]+/"&"/g' <<< "{\"name\":\"$1\",\"question\":[\"$1\",$2],\"expected\":{\"proved\":$3}${4:+,\"checkpoint\":$4}}"; }
-questions() {
+# proved NAME QUERY VALUE [CHECKPOINT] prints a line in the format of sdk/vectors/responses.jsonl, and quotes hex
+# values.
+proved() { sed -E 's/0x[0-9a-fA-F]+/"&"/g' <<< "{\"name\":\"$1\",\"query\":[\"$1\",$2],\"expected\":{\"proved\":$3}${4:+,\"checkpoint\":$4}}"; }
+queries() {
   change=$(cast keccak "$(cast rpc pervade_getValidatorChanges 0x1 latest | grep -oP '"header":"\K\w+')")
   tr -d '\n' < "$device" && echo
   for checkpoint in '' "$change" "$(cast block latest --field hash)"; do
@@ -104,13 +106,13 @@ questions() {
   proved receipt "$(head -1 "$state/puts")" '[true,1]'
   proved transactions "$databases,[$(cast sig-event "$changed"),null,$table],0" "[$(paste -s -d , "$state/puts")]"
 }
-questions > "$state/questions"
-recorded() { "${client[@]}" ../../clients/answers.jsonl; }
-live() { "${client[@]}" "$state/questions" "$PERVADE_RPC"; }
+queries > "$state/queries"
+recorded() { "${client[@]}" ../../sdk/vectors/responses.jsonl; }
+live() { "${client[@]}" "$state/queries" "$PERVADE_RPC"; }
 client=("$python" light.py)
-step 'Python rejects forged answers' recorded
-step "Python proves a node's answers" live
+step 'Python rejects forged responses' recorded
+step "Python verifies a node's responses" live
 client=(node light.mjs)
-step 'JavaScript rejects forged answers' recorded
-step "JavaScript proves a node's answers" live
+step 'JavaScript rejects forged responses' recorded
+step "JavaScript verifies a node's responses" live
 finish

@@ -1,4 +1,5 @@
-// Ponder with its defaults: the indexer of contracts/examples rebuilds a table from events, the past first, then as it grows.
+// Tests Ponder with default settings. The indexer in contracts/examples rebuilds a table from past events, then follows
+// new ones.
 import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -10,7 +11,7 @@ import { library } from './world.mjs';
 
 const { http } = endpoints();
 const BLOCKS = 2_000;
-/// The node answers with up to 20,000 logs, and ponder begins with 500 blocks.
+/// The node returns up to 20,000 logs per query, and Ponder starts with ranges of 500 blocks.
 const BUSY_BLOCKS = 85;
 const CHANGES = 250;
 const SLOW_MS_MAX = 240_000;
@@ -21,7 +22,7 @@ const { chainId } = await provider.getNetwork();
 const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/4").connect(provider);
 const indexer = new URL('examples/indexer/', library);
 let freight, database, ponder, url;
-let said = '';
+let output = '';
 
 const shipment = (status) => ({
   status, changed: 1_700_000_000_000n, grams: 4_000_000_000n, carrier: owner.address, customer: owner.address, created: 2n ** 60n, price: 10n ** 30n,
@@ -36,28 +37,28 @@ async function freePort() {
   return port;
 }
 
-/// The rows as the node has them, as text by id.
+/// Returns the node's rows by ID, with fields as strings.
 async function rows() {
   const table = '0x' + Buffer.from('Shipment').toString('hex').padEnd(64, '0');
   const found = await provider.send('pervade_getDatabase', [database, table]);
   return Object.fromEntries(found.rows.map(({ key, fields }) => [BigInt(key), lowerCase(fields)]));
 }
 
-/// The rows as ponder has them.
+/// Returns Ponder's rows in the same form.
 async function indexed() {
   const columns = 'id status changed grams carrier customer created price origin destination documents';
   const query = `{ shipments(limit: 100) { items { ${columns} } } }`;
-  const answer = await fetch(`${url}/graphql`, {
+  const response = await fetch(`${url}/graphql`, {
     method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ query }),
   });
-  const { items } = (await answer.json()).data.shipments;
+  const { items } = (await response.json()).data.shipments;
   return Object.fromEntries(items.map(({ id, ...fields }) => [id, lowerCase(fields)]));
 }
 
 const lowerCase = (fields) =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value).toLowerCase()]));
 
-/// Sets statuses of shipment 1, in a block of its own.
+/// Changes the status of shipment 1 `count` times in a new block.
 async function change(nonce, count) {
   const data = freight.interface.encodeFunctionData('setStatuses', [1, nonce % 256, count]);
   const fees = { maxFeePerGas: 10n ** 11n, maxPriorityFeePerGas: 0n };
@@ -67,17 +68,17 @@ async function change(nonce, count) {
   assert.equal(receipt.status, '0x1');
 }
 
-await step(`a company's shipments change in ${BLOCKS} blocks`, async () => {
+await step(`changes shipments in ${BLOCKS} blocks`, async () => {
   const { abi, bytecode } = compile(new URL('../contracts/', import.meta.url), 'ReportedFreight.sol');
   freight = await (await new ContractFactory(abi, bytecode, owner).deploy()).waitForDeployment();
   database = await freight.database();
   for (const status of [1, 2, 3]) await (await freight.create(shipment(status))).wait();
   const first = await owner.getNonce();
-  for (let made = 0; made < BLOCKS; made++) await change(first + made, made < BUSY_BLOCKS ? CHANGES : 1);
+  for (let index = 0; index < BLOCKS; index++) await change(first + index, index < BUSY_BLOCKS ? CHANGES : 1);
   await assert.rejects(provider.getLogs({ address: DATABASE, fromBlock: 0 }), /query returned more than/);
 }, SLOW_MS_MAX);
 
-await step('ponder splits the range and has the same rows', async () => {
+await step('Ponder splits the range and indexes the same rows', async () => {
   const port = await freePort();
   rmSync(new URL('.ponder', indexer), { recursive: true, force: true });
   const options = ['start', '--schema', 'shipments', '--port', port, '--hostname', '127.0.0.1'];
@@ -86,19 +87,19 @@ await step('ponder splits the range and has the same rows', async () => {
     env: { ...process.env, RPC_URL: http, CHAIN_ID: chainId, DATABASE: database, PONDER_TELEMETRY_DISABLED: 'true' },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  for (const stream of [ponder.stdout, ponder.stderr]) stream.on('data', (data) => (said += data));
+  for (const stream of [ponder.stdout, ponder.stderr]) stream.on('data', (data) => (output += data));
   url = `http://127.0.0.1:${port}`;
   await until('ponder', async () => {
-    assert.equal(ponder.exitCode, null, said);
+    assert.equal(ponder.exitCode, null, output);
     return (await fetch(`${url}/ready`).catch(() => undefined))?.ok;
   }, SLOW_MS_MAX);
-  // The past ends 30 blocks before the head.
+  // Ponder's backfill ends 30 blocks before the head, so wait for the rest.
   const wanted = await rows();
   assert.equal(Object.keys(wanted).length, 3);
   await until('the rows', async () => isDeepStrictEqual(await indexed(), wanted), SLOW_MS_MAX);
 }, SLOW_MS_MAX);
 
-await step('and follows them', async () => {
+await step('Ponder follows new changes', async () => {
   await (await freight.create(shipment(9))).wait();
   await (await freight.remove(2)).wait();
   await (await freight.setStatus(4, 10)).wait();

@@ -1,4 +1,4 @@
-// Checks an `eth_getProof` answer with the trie of the EthereumJS project, not with ours.
+// Verifies an `eth_getProof` response with the EthereumJS trie, as an independent implementation.
 import { verifyMPTWithMerkleProof, createMPT } from '@ethereumjs/mpt';
 import { RLP } from '@ethereumjs/rlp';
 import { hexToBytes, bytesToHex, unpadBytes } from '@ethereumjs/util';
@@ -12,7 +12,7 @@ async function valueAt(root, key, nodes) {
   return verifyMPTWithMerkleProof(trie, hexToBytes(root), hexToBytes(key), nodes.map(hexToBytes));
 }
 
-/// `proof`: the answer for `address`; `stateRoot`: of the header of that block. Throws when anything does not follow from the root.
+/// Verifies the `proof` for `address` against the block's `stateRoot`. Throws if any part does not match.
 export async function verifyProof(stateRoot, address, proof) {
   const account = await valueAt(stateRoot, address, proof.accountProof);
   if (account === null) {

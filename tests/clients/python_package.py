@@ -1,4 +1,4 @@
-"""clients/python against a development node: what a device says, from its key to a contract's row."""
+"""Tests the Python SDK against a development node."""
 
 import json
 import pathlib
@@ -20,18 +20,19 @@ from eth_account import Account
 from eth_account.typed_transactions import TypedTransaction
 from eth_utils import keccak
 from hexbytes import HexBytes
-from requests.exceptions import ConnectionError as NoLink
+from requests.exceptions import ConnectionError as ConnectionFailure
 from web3 import HTTPProvider
 from web3.exceptions import Web3RPCError
 
-from pervade_client import (
-    Delivery, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, Refused, Secp256k1Key, connect, thing_name)
+from pervade_client import Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect
 from pervade_client.device import digest
 from pervade_client.keys import KEYS
 
 HTTP = sys.argv[1]
 MNEMONIC = "test test test test test test test test test test test junk"
-MODELS = pathlib.Path(__file__).parent.parent.parent / "contracts" / "models"
+ROOT = pathlib.Path(__file__).parent.parent.parent
+MODELS = ROOT / "contracts" / "models"
+MESSAGE_VECTORS = ROOT / "sdk" / "vectors" / "messages.jsonl"
 TEMPERATURE, HUMIDITY = (f"http://qudt.org/vocab/quantitykind/{name}" for name in ("Temperature", "RelativeHumidity"))
 DESCRIPTION = {
     "@context": "https://www.w3.org/2022/wot/td/v1.1", "title": "Cellar", "securityDefinitions": {"none": {"scheme": "nosec"}},
@@ -41,7 +42,7 @@ Account.enable_unaudited_hdwallet_features()
 owner = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/7")
 w3 = connect(HTTP, owner)
 chain_id = w3.eth.chain_id
-folder = pathlib.Path(tempfile.mkdtemp())
+directory = pathlib.Path(tempfile.mkdtemp())
 steps = []
 
 
@@ -51,24 +52,24 @@ def step(body):
 
 
 def device(name, key=None):
-    """A registered one, with an id that no run before has used."""
-    made = Device(f"urn:example:python:{name}:{time.time_ns()}", key or Secp256k1Key(), chain_id)
-    w3.pervade.register(made, DESCRIPTION)
-    return made
+    """Registers a device with an ID that is unique across runs."""
+    registered = Device(f"urn:example:python:{name}:{time.time_ns()}", key or Secp256k1Key(), chain_id)
+    w3.pervade.register(registered, DESCRIPTION)
+    return registered
 
 
-def refused(name, body):
+def expect_revert(name, body):
     try:
         body()
-    except Refused as error:
+    except RevertError as error:
         assert error.name == name, error
         return error
-    raise AssertionError(f"no {name}")
+    raise AssertionError(f"expected a revert with {name}")
 
 
 @step
-def signs_as_all_clients_do():
-    lines = (MODELS.parent.parent / "clients" / "messages.jsonl").read_text().splitlines()
+def signs_the_shared_test_vectors():
+    lines = MESSAGE_VECTORS.read_text().splitlines()
     assert len(lines) == len(KEYS)
     for line in map(json.loads, lines):
         key, expected = KEYS[line["keyType"]](bytes.fromhex(line["key"][2:])), Message.parse(json.dumps(line["message"]))
@@ -77,20 +78,20 @@ def signs_as_all_clients_do():
             expected.payload, expected.mapping_id, observed_at_ms=expected.observed_at_ms, sequence=expected.sequence)
         assert signed.thing == expected.thing
         if line["keyType"] == "p256":
-            # This library signs with random numbers: what was signed must be the same.
+            # P-256 signatures are randomized here, so verify the vector's signature against this SDK's digest instead.
             r, s = (int.from_bytes(part, "big") for part in (expected.signature[:32], expected.signature[32:]))
             hashed = digest("DeviceMessage", line["chainId"], signed.thing, 1, 5, expected.observed_at_ms, bytes(32), keccak(expected.payload))
             public_key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), key.public_key)
             public_key.verify(encode_dss_signature(r, s), hashed, ec.ECDSA(Prehashed(hashes.SHA256())))
         else:
-            # Some append to r and s which of two keys it is.
+            # The vectors may end with a recovery ID, which this SDK omits.
             assert expected.signature.startswith(signed.signature), line["keyType"]
         assert Message.parse(str(signed)) == signed
 
 
 @step
 def signs_with_cose_sign1():
-    for line in map(json.loads, (MODELS.parent.parent / "clients" / "messages.jsonl").read_text().splitlines()):
+    for line in map(json.loads, MESSAGE_VECTORS.read_text().splitlines()):
         key, expected = KEYS[line["keyType"]](bytes.fromhex(line["key"][2:])), Message.parse(json.dumps(line["cose"]))
         signed = Device(line["id"], key, line["chainId"], cose=True).sign(
             expected.payload, observed_at_ms=expected.observed_at_ms, sequence=expected.sequence)
@@ -103,8 +104,8 @@ def signs_with_cose_sign1():
 
 
 @step
-def reads_the_file_of_pervade_device_new():
-    file = folder / "device.json"
+def reads_a_device_file():
+    file = directory / "device.json"
     file.write_text(json.dumps({
         "id": "urn:example:device:7", "keyType": "ed25519", "key": "0x" + "07" * 32, "chainId": 1337, "genesisHash": "0x" + "00" * 32,
         "trusted": "0x" + "00" * 32}))
@@ -113,93 +114,93 @@ def reads_the_file_of_pervade_device_new():
 
 
 @step
-def a_value_comes_from_a_device_of_each_kind_of_key():
+def publishes_and_reads_values_with_each_key_type():
     mapping = w3.pervade.define(MODELS / "climate" / "json-sensor.mapping.json")
     for key in Secp256k1Key(), P256Key(), Ed25519Key():
         sensor = device("cellar", key)
         assert w3.pervade.latest(sensor) == {}
         w3.pervade.publish(sensor.sign({"temperature": 21.5, "humidity": 40}, mapping))
-        # An older one that comes late is history, not the latest.
+        # A late observation is added to the history but does not replace the latest value.
         late = sensor.sign({"temperature": -3.25}, mapping, observed_at_ms=1700000000000)
         transaction = w3.pervade.publish(late)
         latest = w3.pervade.latest(sensor)
-        assert {name: said.value for name, said in latest.items()} == {TEMPERATURE: Decimal("21.5"), HUMIDITY: Decimal(40)}
+        assert {name: observation.value for name, observation in latest.items()} == {TEMPERATURE: Decimal("21.5"), HUMIDITY: Decimal(40)}
         assert latest[TEMPERATURE].unit == "Cel"
-        said = list(w3.pervade.observations(sensor, property=TEMPERATURE))
-        assert [one.value for one in said] == [Decimal("21.5"), Decimal("-3.25")]
-        assert (said[1].transaction, said[1].voucher, said[1].time.year) == (transaction, "thing", 2023)
+        observations = list(w3.pervade.observations(sensor, property=TEMPERATURE))
+        assert [item.value for item in observations] == [Decimal("21.5"), Decimal("-3.25")]
+        assert (observations[1].transaction, observations[1].trust_level, observations[1].time.year) == (transaction, "device", 2023)
         newest = next(w3.pervade.observations(sensor, newest_first=True))
         assert newest.value == Decimal("-3.25")
 
 
 @step
-def says_in_words_what_the_chain_refuses():
-    sensor = device("refused")
+def explains_reverts():
+    sensor = device("reverts")
     message = sensor.sign("21.5")
     w3.pervade.publish(message)
-    assert refused("Replayed", lambda: w3.pervade.publish(message)).arguments == (message.sequence,)
-    wrong = {**DESCRIPTION, "properties": {"temperature": {"forms": []}}}
-    assert "forms" in refused("InvalidDescription", lambda: w3.pervade.register(sensor, wrong)).arguments[0]
-    # What one owns already is changed.
+    assert expect_revert("Replayed", lambda: w3.pervade.publish(message)).arguments == (message.sequence,)
+    invalid = {**DESCRIPTION, "properties": {"temperature": {"forms": []}}}
+    assert "forms" in str(expect_revert("InvalidDescription", lambda: w3.pervade.register(sensor, invalid)))
+    # Registering an owned device again updates its description.
     w3.pervade.register(sensor, {**DESCRIPTION, "title": "Attic"})
     assert b'"Attic"' in w3.pervade.things.functions.thingOf(sensor.thing).call()[5]
 
 
 @step
-def watches_what_a_thing_says():
+def watches_observations():
     mapping = w3.pervade.define(MODELS / "climate" / "json-sensor.mapping.json")
     sensor = device("watched")
     w3.pervade.publish(sensor.sign({"temperature": 1}, mapping))
     first = w3.eth.block_number + 1
 
-    def speak():
+    def publish_all():
         for degrees in 2, 3, 4:
             w3.pervade.publish(sensor.sign({"temperature": degrees}, mapping))
 
-    speaker = threading.Thread(target=speak)
-    speaker.start()
+    publisher = threading.Thread(target=publish_all)
+    publisher.start()
     watch = connect(HTTP).pervade.watch(sensor, from_block=first, period=0.02)
     assert [next(watch).value for _ in range(3)] == [2, 3, 4]
-    speaker.join()
+    publisher.join()
 
 
-class Changed(HTTPProvider):
-    """Answers some questions itself, by the method's name."""
+class InterceptingProvider(HTTPProvider):
+    """A provider whose `overrides` intercept JSON-RPC methods by name."""
 
-    def __init__(self, **answers):
+    def __init__(self, **overrides):
         super().__init__(HTTP)
-        self.answers = answers
+        self.overrides = overrides
 
     def make_request(self, method, params):
-        if method not in self.answers:
+        if method not in self.overrides:
             return super().make_request(method, params)
-        return {"jsonrpc": "2.0", "id": 1, "result": self.answers[method](lambda: super(Changed, self).make_request(method, params)["result"], params)}
+        return {"jsonrpc": "2.0", "id": 1, "result": self.overrides[method](lambda: super(InterceptingProvider, self).make_request(method, params)["result"], params)}
 
 
-def changed(**answers):
-    link = connect(HTTP)
-    link.provider = Changed(**answers)
-    return link
+def intercepted(**overrides):
+    client = connect(HTTP)
+    client.provider = InterceptingProvider(**overrides)
+    return client
 
 
 @step
-def watches_nothing_twice_while_the_index_is_behind():
+def does_not_repeat_observations_while_the_index_lags():
     mapping = w3.pervade.define(MODELS / "climate" / "json-sensor.mapping.json")
     sensor = device("behind")
     w3.pervade.publish(sensor.sign({"temperature": 1}, mapping))
-    head, asked = w3.eth.block_number, []
+    head, requests = w3.eth.block_number, []
     w3.pervade.publish(sensor.sign({"temperature": 2}, mapping))
 
-    def behind(ask, params):
-        asked.append(params)
-        return {"observations": [], "toBlock": hex(head - 1), "next": None} if len(asked) == 1 else ask()
+    def behind(forward, params):
+        requests.append(params)
+        return {"observations": [], "toBlock": hex(head - 1), "next": None} if len(requests) == 1 else forward()
 
-    watch = changed(pervade_getObservations=behind).pervade.watch(sensor, from_block=head + 1, period=0.02)
+    watch = intercepted(pervade_getObservations=behind).pervade.watch(sensor, from_block=head + 1, period=0.02)
     assert next(watch).value == 2
 
 
 @step
-def a_contract_asks_a_thing():
+def waits_for_the_result_of_a_request():
     compiled = subprocess.run(
         ["node", "--input-type=module", "-e", "import { compile } from './solidity.mjs';"
          "console.log(JSON.stringify(compile(new URL('../../contracts/', 'file://' + process.cwd() + '/'), 'examples/Thermometer.sol')))"],
@@ -208,23 +209,23 @@ def a_contract_asks_a_thing():
     sensor, gateway = device("asked"), Account.create()
     deployment = w3.eth.contract(abi=abi, bytecode=bytecode).constructor(sensor.id).transact()
     thermometer = w3.eth.contract(w3.eth.wait_for_transaction_receipt(deployment)["contractAddress"], abi=abi)
-    refused("NotAuthorized", lambda: w3.pervade.send(thermometer.functions.ask(), 10**17))
+    expect_revert("NotAuthorized", lambda: w3.pervade.send(thermometer.functions.ask(), 10**17))
     w3.pervade.grant(sensor, thermometer.address, ["read"])
     w3.pervade.send(w3.pervade.things.functions.assignGateways(sensor.thing, [gateway.address]))
     receipt = w3.pervade.send(thermometer.functions.ask(), 10**17)
     (request,), _ = w3.pervade.things.functions.pending(sensor.thing, 0, 1).call()
     result, now_ms = b"21.5", int(time.time() * 1000)
-    signature = Account.unsafe_sign_hash(digest("Answer", chain_id, request, 1, 0, keccak(result), now_ms), gateway.key).signature
-    answers = "(uint32,uint16,bytes,bytes32,uint64,bytes)[]"
-    proof = encode(["address", answers], [owner.address, [(1, 0, b"", keccak(result), now_ms, bytes(signature))]])
+    signature = Account.unsafe_sign_hash(digest("ThingResponse", chain_id, request, 1, 0, keccak(result), now_ms), gateway.key).signature
+    responses_type = "(uint32,uint16,bytes,bytes32,uint64,bytes)[]"
+    proof = encode(["address", responses_type], [owner.address, [(1, 0, b"", keccak(result), now_ms, bytes(signature))]])
     w3.pervade.send(w3.pervade.things.functions.report(request, 0, result, proof))
-    answer = w3.pervade.answer(receipt)
-    assert (answer.request_id, answer.status, answer.result) == (request, "fulfilled", result)
+    response = w3.pervade.wait_for_result(receipt)
+    assert (response.request_id, response.status, response.result) == (request, "fulfilled", result)
     assert thermometer.functions.reading().call() == "21.5"
 
 
 def database(columns=""):
-    """A new one of the owner, with a table."""
+    """Creates a database that the owner controls, with one table."""
     salt, table = keccak(time.time_ns().to_bytes(8, "big")), keccak(text="table")
     w3.pervade.send(w3.pervade.database.functions.open(salt))
     found = keccak(encode(["address", "bytes32"], [owner.address, salt]))
@@ -235,22 +236,22 @@ def database(columns=""):
 
 @step
 def reads_rows_and_series():
-    place = database("int16 degrees, bytes2 country, string town")
+    target = database("int16 degrees, bytes2 country, string town")
     functions = w3.pervade.database.functions
     towns = ["Oslo", "Łódź"]
     for town in towns:
         text = town.encode()
-        w3.pervade.send(functions.add(*place, (-7).to_bytes(2, "big", signed=True) + b"XX" + len(text).to_bytes(2, "big") + text))
-    rows = list(w3.pervade.rows(*place))
+        w3.pervade.send(functions.add(*target, (-7).to_bytes(2, "big", signed=True) + b"XX" + len(text).to_bytes(2, "big") + text))
+    rows = list(w3.pervade.rows(*target))
     assert [row.fields for row in rows] == [{"degrees": -7, "country": b"XX", "town": town} for town in towns]
-    assert functions.get(*place, rows[1].key).call() == rows[1].value
+    assert functions.get(*target, rows[1].key).call() == rows[1].value
     series = keccak(text="series")
-    w3.pervade.send(functions.appendMany(place[0], series, [10, 20, 30], [b"a", b"b", b"c"]))
-    assert list(w3.pervade.entries(place[0], series, 15)) == [(20, b"b"), (30, b"c")]
+    w3.pervade.send(functions.appendMany(target[0], series, [10, 20, 30], [b"a", b"b", b"c"]))
+    assert list(w3.pervade.entries(target[0], series, 15)) == [(20, b"b"), (30, b"c")]
 
 
 class Unreliable(HTTPProvider):
-    """Its link breaks at a question, before the node has it or when the answer should come, and does not come back."""
+    """A provider whose connection fails permanently at the given request, before or after the node receives it."""
 
     def __init__(self, breaks_at, has_arrived):
         super().__init__(HTTP)
@@ -259,311 +260,311 @@ class Unreliable(HTTPProvider):
     def make_request(self, method, params):
         self.left -= 1
         if self.left < 0 or self.left == 0 and not self.has_arrived:
-            raise NoLink
-        answer = super().make_request(method, params)
+            raise ConnectionFailure
+        response = super().make_request(method, params)
         if self.left == 0:
-            raise NoLink
-        return answer
+            raise ConnectionFailure
+        return response
 
 
 @step
-def an_outbox_brings_each_once_and_in_order_whatever_breaks():
-    sensor, place = device("outbox"), database()
+def outbox_delivers_once_and_in_order_despite_connection_failures():
+    sensor, target = device("outbox"), database()
     payer = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/8")
-    w3.pervade.send(w3.pervade.database.functions.setWriter(*place, payer.address, True))
-    file, breaks_at, messages, delivered = folder / "outbox", 0, [], []
-    box = Outbox(file)
+    w3.pervade.send(w3.pervade.database.functions.setWriter(*target, payer.address, True))
+    file, breaks_at, messages, delivered = directory / "outbox", 0, [], []
+    outbox = Outbox(file)
     for number in range(3):
-        box.put_call(w3.pervade.database.address, w3.pervade.database.encode_abi("add", [*place, f"row {number}".encode()]))
+        outbox.put_call(w3.pervade.database.address, w3.pervade.database.encode_abi("add", [*target, f"row {number}".encode()]))
         messages += [sensor.sign(f"{number} {part}") for part in range(2)]
         for message in messages[-2:]:
-            box.put(message)
-    box.close()
-    # A process that ends at any question, and another one that goes on with the file.
+            outbox.put(message)
+    outbox.close()
+    # Simulate a crash at each request in turn, and reopen the file each time.
     while True:
         breaks_at += 1
-        link = connect(HTTP)
-        link.provider = Unreliable(1 + breaks_at // 2, breaks_at % 2 == 1)
-        box = Outbox(file)
+        client = connect(HTTP)
+        client.provider = Unreliable(1 + breaks_at // 2, breaks_at % 2 == 1)
+        outbox = Outbox(file)
         try:
-            delivered += box.deliver(link, payer, period=0.01)
+            delivered += outbox.deliver(client, payer, period=0.01)
             break
-        except NoLink:
+        except ConnectionFailure:
             pass
         finally:
-            box.close()
+            outbox.close()
     assert breaks_at > 10, breaks_at
-    assert [row.value for row in w3.pervade.rows(*place)] == [b"row 0", b"row 1", b"row 2"]
+    assert [row.value for row in w3.pervade.rows(*target)] == [b"row 0", b"row 1", b"row 2"]
     published = w3.pervade.things.events.Published().get_logs(from_block=0, argument_filters={"thing": sensor.thing})
     assert [event["args"]["sequence"] for event in published] == [message.sequence for message in messages]
     assert len(Outbox(file)) == 0
 
 
 @step
-def an_outbox_tells_what_the_chain_will_never_take():
+def outbox_reports_permanent_rejections():
     sensor, (base, table) = device("never"), database()
     with_row = w3.pervade.database.encode_abi("add", [base, table, b"a row"])
     foreign = w3.pervade.database.encode_abi("add", [keccak(text="another's"), table, b"a row"])
     forger = Device(sensor.id, Secp256k1Key(), chain_id)
-    box = Outbox(folder / "never")
-    box.put(forger.sign("1"))
+    outbox = Outbox(directory / "never")
+    outbox.put(forger.sign("1"))
     repeated = sensor.sign("2")
-    box.put(repeated)
-    box.put(repeated)
+    outbox.put(repeated)
+    outbox.put(repeated)
     for data in foreign, with_row:
-        box.put_call(w3.pervade.database.address, data)
-    outcomes = [(one.id, one.outcome, one.code) for one in box.deliver(w3, owner, period=0.01)]
-    assert outcomes == [(1, "refused", 4), (2, "done", 0), (3, "done", 0), (4, "reverted", 0), (5, "done", 0)], outcomes
+        outbox.put_call(w3.pervade.database.address, data)
+    outcomes = [(item.id, item.outcome, item.code) for item in outbox.deliver(w3, owner, period=0.01)]
+    assert outcomes == [(1, "rejected", 4), (2, "succeeded", 0), (3, "succeeded", 0), (4, "reverted", 0), (5, "succeeded", 0)], outcomes
     longest = sensor.sign(bytes(24 << 10))
-    box.put(longest)
-    assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == ["done"]
+    outbox.put(longest)
+    assert [item.outcome for item in outbox.deliver(w3, owner, period=0.01)] == ["succeeded"]
     try:
-        box.put(sensor.sign(bytes((24 << 10) + 1)))
+        outbox.put(sensor.sign(bytes((24 << 10) + 1)))
     except ValueError:
         pass
     else:
-        raise AssertionError("a payload that the chain refuses was kept")
+        raise AssertionError("an oversized payload was queued")
 
 
 @step
-def an_outbox_keeps_what_the_chain_refuses_for_now():
-    sensor = device("for-now")
+def outbox_retries_temporarily_rejected_messages():
+    sensor = device("temporary")
     late = Device(f"urn:example:python:late:{time.time_ns()}", Ed25519Key(), chain_id)
-    box, clock = Outbox(folder / "for now"), time.time
-    box.put(late.sign("1"))
-    box.put(sensor.sign("2", observed_at_ms=int((clock() + 34) * 1000)))
-    box.put(sensor.sign("3"))
-    assert [one.id for one in box.deliver(w3, owner, period=0.01)] == [3]
+    outbox, clock = Outbox(directory / "temporary"), time.time
+    outbox.put(late.sign("1"))
+    outbox.put(sensor.sign("2", observed_at_ms=int((clock() + 34) * 1000)))
+    outbox.put(sensor.sign("3"))
+    assert [item.id for item in outbox.deliver(w3, owner, period=0.01)] == [3]
     w3.pervade.register(late, DESCRIPTION)
-    assert (list(box.deliver(w3, owner)), len(box)) == ([], 2)
+    assert (list(outbox.deliver(w3, owner)), len(outbox)) == ([], 2)
     time.sleep(5)
     with patch("time.time", lambda: clock() + 61):
-        assert [(one.id, one.outcome) for one in box.deliver(w3, owner, period=0.01)] == [(1, "done"), (2, "done")]
+        assert [(item.id, item.outcome) for item in outbox.deliver(w3, owner, period=0.01)] == [(1, "succeeded"), (2, "succeeded")]
 
 
 @step
-def an_outbox_goes_on_after_a_call_that_halts():
-    place = database()
-    # Its code is one INVALID.
+def outbox_continues_after_a_call_that_halts():
+    target = database()
+    # The contract's code is a single INVALID opcode.
     halting = w3.eth.wait_for_transaction_receipt(w3.eth.send_transaction({"data": "0x60fe60005360016000f3"}))["contractAddress"]
-    box = Outbox(folder / "halts")
-    box.put_call(halting, "0x")
-    box.put_call(w3.pervade.database.address, w3.pervade.database.encode_abi("add", [*place, b"a row"]))
-    assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == ["reverted", "done"]
+    outbox = Outbox(directory / "halts")
+    outbox.put_call(halting, "0x")
+    outbox.put_call(w3.pervade.database.address, w3.pervade.database.encode_abi("add", [*target, b"a row"]))
+    assert [item.outcome for item in outbox.deliver(w3, owner, period=0.01)] == ["reverted", "succeeded"]
 
 
 @step
-def an_outbox_sends_a_message_again_that_ran_out_of_gas():
-    sensor, box = device("gas"), Outbox(folder / "gas")
-    box.put(sensor.sign("1"))
+def outbox_resends_a_message_that_ran_out_of_gas():
+    sensor, outbox = device("gas"), Outbox(directory / "gas")
+    outbox.put(sensor.sign("1"))
     with patch("pervade_client.outbox.with_margin", lambda gas: gas - gas // 10):
-        assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == ["done"]
+        assert [item.outcome for item in outbox.deliver(w3, owner, period=0.01)] == ["succeeded"]
 
 
-def broken(ask, params):
-    raise NoLink
+def broken(forward, params):
+    raise ConnectionFailure
 
 
-def lost(ask, params):
+def lost(forward, params):
     return "0x" + "00" * 32
 
 
-def sent(name, entries, **answers):
-    """An outbox whose link breaks when its first transaction is on its way."""
-    box = Outbox(folder / name)
+def with_in_flight(name, entries, **overrides):
+    """Returns an outbox whose connection failed while its first transaction was in flight."""
+    outbox = Outbox(directory / name)
     for entry in entries:
-        box.put(entry) if isinstance(entry, Message) else box.put_call(w3.pervade.database.address, entry)
+        outbox.put(entry) if isinstance(entry, Message) else outbox.put_call(w3.pervade.database.address, entry)
     try:
-        list(box.deliver(changed(eth_getTransactionReceipt=broken, **answers), owner, period=0.01))
-    except NoLink:
-        return box
-    raise AssertionError("the link did not break")
+        list(outbox.deliver(intercepted(eth_getTransactionReceipt=broken, **overrides), owner, period=0.01))
+    except ConnectionFailure:
+        return outbox
+    raise AssertionError("the connection did not fail")
 
 
 @step
-def an_outbox_runs_no_call_twice_whose_receipt_is_gone():
-    sensor, place = device("gone"), database()
-    row = w3.pervade.database.encode_abi("add", [*place, b"a row"])
-    gone = changed(
-        eth_getTransactionReceipt=lambda ask, params: None,
-        eth_capabilities=lambda ask, params: {"receipts": {"oldestBlock": hex(w3.eth.block_number)}})
-    box = sent("gone", [row])
+def outbox_does_not_repeat_a_call_whose_receipt_was_pruned():
+    sensor, target = device("gone"), database()
+    row = w3.pervade.database.encode_abi("add", [*target, b"a row"])
+    gone = intercepted(
+        eth_getTransactionReceipt=lambda forward, params: None,
+        eth_capabilities=lambda forward, params: {"receipts": {"oldestBlock": hex(w3.eth.block_number)}})
+    outbox = with_in_flight("gone", [row])
     w3.pervade.register(device("later"), DESCRIPTION)
-    assert [one.outcome for one in box.deliver(gone, owner, period=0.01)] == ["unknown"]
-    assert [row.value for row in w3.pervade.rows(*place)] == [b"a row"]
-    # Messages count once.
-    box = sent("gone message", [sensor.sign("1")])
+    assert [item.outcome for item in outbox.deliver(gone, owner, period=0.01)] == ["unknown"]
+    assert [row.value for row in w3.pervade.rows(*target)] == [b"a row"]
+    # Messages are safe to resend.
+    outbox = with_in_flight("gone message", [sensor.sign("1")])
     w3.pervade.register(device("later"), DESCRIPTION)
-    gone_once = changed(eth_getTransactionReceipt=lambda ask, params: None if params == [first] else ask())
-    first = box._flight()["attempts"][0]["hash"]
-    (delivered,) = box.deliver(gone_once, owner, period=0.01)
-    assert (delivered.outcome, delivered.transaction != first) == ("done", True)
+    gone_once = intercepted(eth_getTransactionReceipt=lambda forward, params: None if params == [first] else forward())
+    first = outbox._in_flight()["attempts"][0]["hash"]
+    (delivered,) = outbox.deliver(gone_once, owner, period=0.01)
+    assert (delivered.outcome, delivered.transaction != first) == ("succeeded", True)
 
 
 @step
-def an_outbox_goes_on_with_another_account_or_a_chain_that_was_begun_anew():
-    sensor, place = device("anew"), database()
+def outbox_continues_with_another_account_or_a_restarted_chain():
+    sensor, target = device("restarted"), database()
     payer = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/8")
-    row = w3.pervade.database.encode_abi("add", [*place, b"a row"])
-    for number, (entry, outcome) in enumerate([(row, "unknown"), (sensor.sign("1"), "done")]):
-        box = sent(f"another {number}", [entry], eth_sendRawTransaction=lost)
-        assert [one.outcome for one in box.deliver(w3, payer, period=0.01)] == [outcome]
-    ahead = {"eth_getTransactionCount": lambda ask, params: hex(int(ask(), 16) + 1000)}
-    for number, (entry, outcome) in enumerate([(row, "unknown"), (sensor.sign("2"), "done")]):
-        box = sent(f"anew {number}", [entry], eth_sendRawTransaction=lost, **ahead)
+    row = w3.pervade.database.encode_abi("add", [*target, b"a row"])
+    for number, (entry, outcome) in enumerate([(row, "unknown"), (sensor.sign("1"), "succeeded")]):
+        outbox = with_in_flight(f"another {number}", [entry], eth_sendRawTransaction=lost)
+        assert [item.outcome for item in outbox.deliver(w3, payer, period=0.01)] == [outcome]
+    ahead = {"eth_getTransactionCount": lambda forward, params: hex(int(forward(), 16) + 1000)}
+    for number, (entry, outcome) in enumerate([(row, "unknown"), (sensor.sign("2"), "succeeded")]):
+        outbox = with_in_flight(f"restarted {number}", [entry], eth_sendRawTransaction=lost, **ahead)
         time.sleep(1)
         device("newer-block")
-        assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == [outcome]
-    assert list(w3.pervade.rows(*place)) == []
+        assert [item.outcome for item in outbox.deliver(w3, owner, period=0.01)] == [outcome]
+    assert list(w3.pervade.rows(*target)) == []
 
 
 @step
-def an_outbox_goes_on_with_a_file_of_before():
-    place = database()
-    box = sent("before", [w3.pervade.database.encode_abi("add", [*place, b"a row"])])
-    box._file.executescript("""
-        DROP TABLE later;
-        UPDATE flight SET body = json_remove(body, '$.sender', '$.block', '$.timestamp');
+def outbox_reads_an_older_file_without_the_sender():
+    target = database()
+    outbox = with_in_flight("before", [w3.pervade.database.encode_abi("add", [*target, b"a row"])])
+    outbox._file.executescript("""
+        DROP TABLE deferred;
+        UPDATE in_flight SET body = json_remove(body, '$.sender', '$.block', '$.timestamp');
     """)
-    box.close()
-    assert [one.outcome for one in Outbox(folder / "before").deliver(w3, owner, period=0.01)] == ["done"]
-    assert [row.value for row in w3.pervade.rows(*place)] == [b"a row"]
+    outbox.close()
+    assert [item.outcome for item in Outbox(directory / "before").deliver(w3, owner, period=0.01)] == ["succeeded"]
+    assert [row.value for row in w3.pervade.rows(*target)] == [b"a row"]
 
 
 @step
-def an_outbox_raises_the_tip_with_the_price():
+def outbox_raises_the_tip_when_it_raises_the_fee():
     sensor, raw = device("tip"), []
 
-    def keep(ask, params):
+    def keep(forward, params):
         raw.append(TypedTransaction.from_bytes(HexBytes(params[0])).as_dict())
-        return lost(ask, params)
+        return lost(forward, params)
 
-    free = {"eth_maxPriorityFeePerGas": lambda ask, params: "0x0", "eth_sendRawTransaction": keep}
-    box = sent("tip", [sensor.sign("1")], **free)
-    dearer = lambda ask, params: {**(block := ask()), "baseFeePerGas": hex(4 * int(block["baseFeePerGas"], 16))}
+    free = {"eth_maxPriorityFeePerGas": lambda forward, params: "0x0", "eth_sendRawTransaction": keep}
+    outbox = with_in_flight("tip", [sensor.sign("1")], **free)
+    higher_base_fee = lambda forward, params: {**(block := forward()), "baseFeePerGas": hex(4 * int(block["baseFeePerGas"], 16))}
     for _ in range(2):
         try:
-            list(box.deliver(changed(**free | {"eth_getBlockByNumber": dearer, "eth_sendRawTransaction": lambda *sent: (keep(*sent), broken(*sent))}), owner, period=0.01))
-        except NoLink:
+            list(outbox.deliver(intercepted(**free | {"eth_getBlockByNumber": higher_base_fee, "eth_sendRawTransaction": lambda *args: (keep(*args), broken(*args))}), owner, period=0.01))
+        except ConnectionFailure:
             pass
-    assert [one["maxPriorityFeePerGas"] for one in raw] == [0, 1, 1], raw
-    assert [one.outcome for one in box.deliver(w3, owner, period=0.01)] == ["done"]
+    assert [item["maxPriorityFeePerGas"] for item in raw] == [0, 1, 1], raw
+    assert [item.outcome for item in outbox.deliver(w3, owner, period=0.01)] == ["succeeded"]
 
 
-def raises(kind, words, body):
+def raises(kind, fragment, body):
     try:
         body()
     except kind as error:
-        assert words in str(error), error
+        assert fragment in str(error), error
     else:
-        raise AssertionError(f"no error about {words}")
+        raise AssertionError(f"expected an error that contains {fragment!r}")
 
 
-def outcomes_of(box, link=w3):
-    return [one.outcome for one in box.deliver(link, owner, period=0.01)]
+def outcomes_of(outbox, client=w3):
+    return [item.outcome for item in outbox.deliver(client, owner, period=0.01)]
 
 
-def refusal(words, code=-32000):
-    return Web3RPCError(words, {"error": {"code": code, "message": words}})
+def rpc_error(fragment, code=-32000):
+    return Web3RPCError(fragment, {"error": {"code": code, "message": fragment}})
 
 
 FRIEND, DATA_BYTES_MAX = "0x32953f69bd9bfF63b4B3798265fB0721290E1695", (128 << 10) - 256
 
 
 @step
-def an_outbox_keeps_nothing_that_no_chain_takes():
-    box, message = Outbox(folder / "faulty"), device("faulty").sign("1")
-    for words, wrong in [
+def outbox_rejects_invalid_entries():
+    outbox, message = Outbox(directory / "faulty"), device("faulty").sign("1")
+    for fragment, invalid in [
         ("address", {"to": "0x1234"}), ("checksum", {"to": FRIEND.replace("E", "e")}), ("data", {"data": "0x123"}), ("data", {"data": "0xzz"}),
         ("at most", {"data": "0x" + "00" * (DATA_BYTES_MAX + 1)}), ("value", {"value": -1}), ("value", {"value": 1 << 256}),
         ("value", {"value": 0.5}), ("from 21050", {"data": "0x0012", "gas": 21_049}), ("gas", {"gas": 10**9 + 1}),
     ]:
-        raises(ValueError, words, lambda: box.put_call(**{"to": FRIEND, "data": "0x", **wrong}))
-    for name, wrong in ("thing", bytes(33)), ("mapping_id", b""), ("sequence", 1 << 64), ("observed_at_ms", -1):
-        raises(ValueError, name, lambda: box.put(replace(message, **{name: wrong})))
-    assert len(box) == 0
-    box.put_call(FRIEND.lower(), "0x")
-    box.put_call(FRIEND, "0x0012", gas=21_050)
-    box.put_call(FRIEND, "0x" + "00" * DATA_BYTES_MAX)
-    assert outcomes_of(box) == ["done"] * 3
+        raises(ValueError, fragment, lambda: outbox.put_call(**{"to": FRIEND, "data": "0x", **invalid}))
+    for name, invalid in ("thing", bytes(33)), ("mapping_id", b""), ("sequence", 1 << 64), ("observed_at_ms", -1):
+        raises(ValueError, name, lambda: outbox.put(replace(message, **{name: invalid})))
+    assert len(outbox) == 0
+    outbox.put_call(FRIEND.lower(), "0x")
+    outbox.put_call(FRIEND, "0x0012", gas=21_050)
+    outbox.put_call(FRIEND, "0x" + "00" * DATA_BYTES_MAX)
+    assert outcomes_of(outbox) == ["succeeded"] * 3
 
 
 @step
-def an_outbox_goes_on_after_a_call_that_the_node_refuses_for_good():
-    box, balance = Outbox(folder / "for good"), w3.eth.get_balance(FRIEND)
-    box.put_call(FRIEND, "0x", value=1, gas=w3.eth.get_block("latest")["gasLimit"] + 1)
-    box.put_call(FRIEND, "0x", value=1, gas=10**9)
-    box.put(device("for-good").sign("1"))
+def outbox_continues_after_a_permanently_rejected_call():
+    outbox, balance = Outbox(directory / "permanent"), w3.eth.get_balance(FRIEND)
+    outbox.put_call(FRIEND, "0x", value=1, gas=w3.eth.get_block("latest")["gasLimit"] + 1)
+    outbox.put_call(FRIEND, "0x", value=1, gas=10**9)
+    outbox.put(device("permanent").sign("1"))
 
-    def empty_one_is_lost(ask, params):
+    def lose_cancellation(forward, params):
         if TypedTransaction.from_bytes(HexBytes(params[0])).as_dict()["gas"] == 21_000:
-            raise NoLink
+            raise ConnectionFailure
         return w3.eth.send_raw_transaction(params[0])
 
-    link = changed(eth_sendRawTransaction=empty_one_is_lost)
-    raises(NoLink, "", lambda: outcomes_of(box, link))
-    box.close()
-    first, *others = Outbox(folder / "for good").deliver(w3, owner, period=0.01)
-    assert ([one.outcome for one in (first, *others)], w3.eth.get_balance(FRIEND)) == (["refused", "refused", "done"], balance)
+    client = intercepted(eth_sendRawTransaction=lose_cancellation)
+    raises(ConnectionFailure, "", lambda: outcomes_of(outbox, client))
+    outbox.close()
+    first, *others = Outbox(directory / "permanent").deliver(w3, owner, period=0.01)
+    assert ([item.outcome for item in (first, *others)], w3.eth.get_balance(FRIEND)) == (["rejected", "rejected", "succeeded"], balance)
     assert "gas limit" in first.reason and w3.eth.get_transaction(first.transaction)["to"] == owner.address
 
 
 @step
-def an_outbox_does_not_take_a_nodes_word_that_a_call_is_refused():
-    for is_early, outcome in (True, "done"), (False, "refused"):
-        box, balance, kept = Outbox(folder / f"lie {outcome}"), w3.eth.get_balance(FRIEND), []
-        box.put_call(FRIEND, "0x", value=1)
+def outbox_confirms_a_reported_rejection_on_chain():
+    for is_early, outcome in (True, "succeeded"), (False, "rejected"):
+        outbox, balance, original = Outbox(directory / f"lie {outcome}"), w3.eth.get_balance(FRIEND), []
+        outbox.put_call(FRIEND, "0x", value=1)
 
-        def lie(ask, params):
-            if kept:
+        def false_rejection(forward, params):
+            if original:
                 return w3.eth.send_raw_transaction(params[0]).to_0x_hex()
-            kept.append(params[0])
+            original.append(params[0])
             if is_early:
-                ask()
-            raise refusal("intrinsic gas too low")
+                forward()
+            raise rpc_error("intrinsic gas too low")
 
-        assert outcomes_of(box, changed(eth_sendRawTransaction=lie)) == [outcome]
-        raises(Web3RPCError, "nonce too low", lambda: w3.eth.send_raw_transaction(kept[0]))
+        assert outcomes_of(outbox, intercepted(eth_sendRawTransaction=false_rejection)) == [outcome]
+        raises(Web3RPCError, "nonce too low", lambda: w3.eth.send_raw_transaction(original[0]))
         assert w3.eth.get_balance(FRIEND) == balance + is_early
 
 
 @step
-def an_outbox_keeps_a_call_without_funds_until_it_is_given_up():
-    box = Outbox(folder / "funds")
-    box.put_call(FRIEND, "0x", value=1 << 200)
-    box.put_call(FRIEND, "0x")
-    raises(Web3RPCError, "insufficient funds", lambda: outcomes_of(box))
-    assert (box.give_up(), outcomes_of(box), box.give_up()) == (1, ["refused", "done"], None)
+def outbox_keeps_an_unfunded_call_until_it_is_canceled():
+    outbox = Outbox(directory / "funds")
+    outbox.put_call(FRIEND, "0x", value=1 << 200)
+    outbox.put_call(FRIEND, "0x")
+    raises(Web3RPCError, "insufficient funds", lambda: outcomes_of(outbox))
+    assert (outbox.give_up(), outcomes_of(outbox), outbox.give_up()) == (1, ["rejected", "succeeded"], None)
 
 
 @step
-def an_outbox_goes_on_after_faulty_entries_of_an_older_file():
-    box, sensor = Outbox(folder / "older"), device("older")
+def outbox_skips_invalid_entries_in_an_older_file():
+    outbox, sensor = Outbox(directory / "older"), device("older")
     call = {"to": FRIEND, "data": "0x", "value": 0, "gas": None}
     messages = sensor.sign("1"), replace(sensor.sign("2"), sequence=-1), sensor.sign("3")
-    for entry in {**call, "to": FRIEND.lower()}, {**call, "to": "0x12"}, *({"message": str(one)} for one in messages):
-        box._put(entry)
-    assert outcomes_of(box) == ["done", "refused", "done", "refused", "done"]
+    for entry in {**call, "to": FRIEND.lower()}, {**call, "to": "0x12"}, *({"message": str(item)} for item in messages):
+        outbox._put(entry)
+    assert outcomes_of(outbox) == ["succeeded", "rejected", "succeeded", "rejected", "succeeded"]
 
 
 @step
-def an_outbox_packs_no_more_messages_than_a_node_takes():
-    # Each is padded by 31 bytes twice.
-    box, message = Outbox(folder / "padded"), replace(device("padded").sign(bytes(897)), signature=bytes(65))
+def outbox_keeps_batches_within_the_transaction_size_limit():
+    # The payload and the signature each get 31 bytes of padding.
+    outbox, message = Outbox(directory / "padded"), replace(device("padded").sign(bytes(897)), signature=bytes(65))
     for _ in range(100):
-        box.put(message)
+        outbox.put(message)
     with patch("pervade_client.outbox.BATCH_BYTES_MAX", 1 << 20):
-        raises(Web3RPCError, "oversized", lambda: outcomes_of(box))
-    assert outcomes_of(box) == ["refused"] * 100
+        raises(Web3RPCError, "oversized", lambda: outcomes_of(outbox))
+    assert outcomes_of(outbox) == ["rejected"] * 100
 
 
 @step
-def a_light_client_says_what_to_do_without_its_trusted_block():
-    def pruned(ask, params):
-        raise refusal("pruned history unavailable", 4444)
+def light_client_explains_a_missing_trusted_block():
+    def pruned(forward, params):
+        raise rpc_error("pruned history unavailable", 4444)
 
-    for link in w3, changed(pervade_getCommitCertificate=pruned):
-        raises(Web3RPCError, "a node that has the block, or begin at a newer checkpoint", lambda: LightClient(link, chain_id, bytes([7] * 32)))
+    for client in w3, intercepted(pervade_getCommitCertificate=pruned):
+        raises(Web3RPCError, "a node that has the block, or start from a newer checkpoint", lambda: LightClient(client, chain_id, bytes([7] * 32)))
 
 
 def main():
@@ -573,7 +574,7 @@ def main():
         try:
             body()
             print(f"ok   {name}", flush=True)
-        except Exception:  # any failure of a step is a failed test; the others go on
+        except Exception:  # A failed step does not stop the remaining steps.
             failed += 1
             print(f"FAIL {name}: {traceback.format_exc()}", flush=True)
     print(f"{len(steps) - failed} passed, {failed} failed")

@@ -1,13 +1,13 @@
-// The little test runner that the JavaScript clients share: named steps, in order, each printed; exit status 1 if one
-// failed. A step that fails does not hide the next ones unless they need its result.
+// A minimal test runner for the JavaScript clients. It runs named steps in order, continues after a failure, and exits
+// with status 1 if any step failed.
 import assert from 'node:assert/strict';
 
 export { assert };
-/// First account of the development mnemonic and others after it.
+/// The mnemonic of the development accounts.
 export const MNEMONIC = 'test test test test test test test test test test test junk';
-/// Longest a step may take, milliseconds.
+/// The timeout of a step.
 const STEP_MS_MAX = 30_000;
-/// Longest that `until` waits: less than a step, which else would end before it is said what was waited for.
+/// The timeout of `until`. It is shorter than that of a step, so that the error can name the awaited condition.
 const UNTIL_MS_MAX = 15_000;
 
 let passed = 0;
@@ -15,11 +15,11 @@ let failed = 0;
 
 export async function step(name, body, msMax = STEP_MS_MAX) {
   let timer;
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`not done after ${msMax} ms`)), msMax);
+  const timeout = new Promise((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`timed out after ${msMax} ms`)), msMax);
   });
   try {
-    await Promise.race([body(), late]);
+    await Promise.race([body(), timeout]);
     passed += 1;
     console.log(`ok   ${name}`);
   } catch (error) {
@@ -35,18 +35,18 @@ export function finish() {
   process.exit(failed === 0 && passed > 0 ? 0 : 1);
 }
 
-/// Polls until `probe` answers something other than undefined, null or false; an error names what did not come.
+/// Polls until `probe` returns a truthy value. `what` names the condition in the timeout error.
 export async function until(what, probe, msMax = UNTIL_MS_MAX) {
   const end = performance.now() + msMax;
   for (;;) {
     const found = await probe();
     if (found) return found;
-    if (performance.now() > end) throw new Error(`waited ${msMax} ms in vain for ${what}`);
+    if (performance.now() > end) throw new Error(`timed out after ${msMax} ms waiting for ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
 
-/// The URLs that the driver passes on the command line.
+/// Returns the URLs that the driver passes on the command line.
 export function endpoints() {
   const [http, ws] = process.argv.slice(2);
   if (!http || !ws) throw new Error(`usage: ${process.argv[1]} HTTP_URL WS_URL`);

@@ -1,11 +1,11 @@
-# The little test runner that the shell clients share. A step is a function; it fails if a command in it fails.
+# A minimal test runner for the shell clients. A step is a function, and it fails if any of its commands fails.
 passed=0
 failed=0
 
 # step NAME FUNCTION
 step() {
   local output status
-  # Not as the condition of `if`: bash ignores `set -e` in there.
+  # This must not be the condition of an `if`, where bash ignores `set -e`.
   output=$(set -euo pipefail; "$2" 2>&1)
   status=$?
   if [ "$status" -eq 0 ]; then

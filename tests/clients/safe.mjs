@@ -1,4 +1,4 @@
-// Safe's protocol kit with Safe's contracts: an account of three owners, two of whom must agree.
+// Tests the Safe Protocol Kit and Safe's contracts with a 2-of-3 account.
 import { createRequire } from 'node:module';
 import Safe from '@safe-global/protocol-kit';
 import { ContractFactory, HDNodeWallet, JsonRpcProvider, Mnemonic, parseEther } from 'ethers';
@@ -14,11 +14,11 @@ const friend = '0x000000000000000000000000000000000005afe0';
 const contracts = {};
 let address;
 
-/// The protocol kit in the hands of an owner.
-const kit = (owner, of) =>
-  Safe.init({ provider: http, signer: owner.privateKey, contractNetworks: { [chainId]: contracts }, ...of });
+/// Returns the Protocol Kit with `owner` as its signer.
+const kit = (owner, options) =>
+  Safe.init({ provider: http, signer: owner.privateKey, contractNetworks: { [chainId]: contracts }, ...options });
 
-await step("Safe's contracts go on the chain", async () => {
+await step("deploys Safe's contracts", async () => {
   const deployer = first.connect(provider);
   const files = {
     safeSingletonAddress: 'SafeL2',
@@ -38,7 +38,7 @@ await step("Safe's contracts go on the chain", async () => {
   }
 });
 
-await step('an account of two of three owners', async () => {
+await step('creates a 2-of-3 account', async () => {
   const safeAccountConfig = { owners: owners.map((owner) => owner.address), threshold: 2 };
   const planned = await kit(first, { predictedSafe: { safeAccountConfig } });
   address = await planned.getAddress();
@@ -49,7 +49,7 @@ await step('an account of two of three owners', async () => {
   assert.deepEqual(await safe.getOwners(), safeAccountConfig.owners);
 });
 
-await step('pays when two have signed, not when one has', async () => {
+await step('pays with two signatures but not with one', async () => {
   await (await first.connect(provider).sendTransaction({ to: address, value: parseEther('1') })).wait();
   const safe = await kit(first, { safeAddress: address });
   const payment = { to: friend, value: '12345', data: '0x' };

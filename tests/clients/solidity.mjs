@@ -1,11 +1,11 @@
-// Contracts of this repository, compiled.
+// Compiles the contracts in this repository.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { kept } from './compiler.mjs';
+import { cached } from './compiler.mjs';
 
 const root = new URL('../../', import.meta.url);
 
-/// A file and all that it imports: contents by name, from the repository's root.
+/// Returns the contents of a file and its transitive imports, keyed by path from the repository root.
 function sources(name, found = {}) {
   if (name in found) return found;
   found[name] = readFileSync(new URL(name, root), 'utf8');
@@ -13,10 +13,10 @@ function sources(name, found = {}) {
   return found;
 }
 
-/// Compiles the contract that a file is named after. `folder` is a URL; imports are relative to their file. A warning of
-/// the compiler is an error here, unless it is of one of these numbers.
-export function compile(folder, file, { evmVersion = 'cancun', allowed = [] } = {}) {
-  const name = path.relative(root.pathname, new URL(file, folder).pathname);
+/// Compiles the contract that has the same name as `file`. `directory` is a URL. Compiler warnings are errors unless
+/// their codes are in `allowed`.
+export function compile(directory, file, { evmVersion = 'cancun', allowed = [] } = {}) {
+  const name = path.relative(root.pathname, new URL(file, directory).pathname);
   const contract = path.basename(file, '.sol');
   const contents = sources(name);
   const input = JSON.stringify({
@@ -30,7 +30,7 @@ export function compile(folder, file, { evmVersion = 'cancun', allowed = [] } = 
     },
   });
   const read = (imported) => ({ contents: contents[imported] });
-  const output = JSON.parse(kept(input + JSON.stringify(contents), (solc) => solc.compile(input, { import: read })));
+  const output = JSON.parse(cached(input + JSON.stringify(contents), (solc) => solc.compile(input, { import: read })));
   const errors = (output.errors ?? []).filter((error) => !allowed.includes(error.errorCode));
   if (errors.length > 0) throw new Error(errors.map((error) => error.formattedMessage).join('\n'));
   const { abi, evm } = output.contracts[name][contract];

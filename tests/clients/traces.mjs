@@ -1,9 +1,9 @@
-// Traces of the same transactions by pervade and by anvil, compared field by field.
+// Compares the traces of the same transactions on Pervade and anvil, field by field.
 //
-//   traces.mjs HTTP_URL WS_URL ANVIL [BLOCKS]      a fresh development node, and anvil's program
+//     traces.mjs HTTP_URL WS_URL ANVIL [BLOCKS]    requires a fresh development node and the path to anvil
 //
-// Each block has one transaction. Both chains begin with the same accounts; anvil is told the base fee and the beneficiary of
-// pervade's blocks, so that all balances are the same.
+// Each block has one transaction. Both chains start with the same accounts, and anvil is given the base fee and fee
+// recipient of Pervade's blocks, so that all balances match.
 import { spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
@@ -16,8 +16,8 @@ const [anvilProgram, blocksText = '1000'] = process.argv.slice(4);
 const BLOCKS = Number(blocksText);
 const RUN_MS_MAX = 20 * 60_000;
 
-/// What is asked of both for each transaction.
-const QUESTIONS = {
+/// The trace requests that are sent to both nodes for each transaction.
+const TRACE_REQUESTS = {
   steps: (hash) => ['debug_traceTransaction', [hash, { enableMemory: true, enableReturnData: true }]],
   calls: (hash) => ['debug_traceTransaction', [hash, { tracer: 'callTracer', tracerConfig: { withLog: true } }]],
   topCall: (hash) => ['debug_traceTransaction', [hash, { tracer: 'callTracer', tracerConfig: { onlyTopCall: true } }]],
@@ -27,40 +27,40 @@ const QUESTIONS = {
   parity: (hash) => ['trace_transaction', [hash]],
 };
 
-/// Fields that differ, and why. Any other difference is a failure.
-const EMPTY = 'as geth, which leaves out what is empty';
-const PRECOMPILES = "calls of Ethereum's precompiles are left out";
+/// The reasons for known differences. Any difference that is not in `KNOWN` fails the test.
+const EMPTY = 'like geth, Pervade omits empty fields';
+const PRECOMPILES = "calls to Ethereum's precompiles are omitted";
 const isPrecompile = (address) => BigInt(address ?? -1) > 0n && BigInt(address ?? -1) <= 0x100n;
-/// What is left out of anvil's answers before they are compared.
-const LEFT_OUT = {
+/// Filters that are applied to anvil's responses before the comparison.
+const ANVIL_FILTERS = {
   parity: (calls) => calls.filter(({ action }, index) => index === 0 || !isPrecompile(action.to)),
 };
 const KNOWN = {
   'steps structLogs[].returnData': EMPTY,
   'steps structLogs[].memory': EMPTY,
   'steps structLogs[].refund': EMPTY,
-  'calls gas': 'as geth: all that the transaction has; anvil takes off what it costs before it runs',
-  'topCall gas': 'the same',
-  'before *.balance': 'anvil says 0 of accounts that have money: eth_getBalance of the block before is asked, too',
-  'before *': 'as geth: accounts that are not there before are left out, which is asked, too',
-  'changes pre.*.balance': 'as before',
-  'changes post.*.balance': 'as before',
-  'selectors *': `as geth: ${PRECOMPILES}`,
-  'parity [].subtraces': `as Parity: ${PRECOMPILES}, which anvil counts`,
-  'parity [].result.output': 'a creation that reverts has its output, and no contract',
-  'parity [].result.address': 'the same',
-  'parity [].result.code': 'the same',
-  'parity [].blockHash': 'headers have other times',
+  'calls gas': 'like geth, Pervade reports the full gas limit; anvil subtracts the intrinsic gas',
+  'topCall gas': 'see calls gas',
+  'before *.balance': 'anvil reports 0 for funded accounts; checked against eth_getBalance at the parent block instead',
+  'before *': 'like geth, Pervade omits accounts that did not exist; checked against the parent block instead',
+  'changes pre.*.balance': 'see before *.balance',
+  'changes post.*.balance': 'see before *.balance',
+  'selectors *': `like geth: ${PRECOMPILES}`,
+  'parity [].subtraces': `like Parity: ${PRECOMPILES}, but anvil counts them`,
+  'parity [].result.output': 'a reverted creation has an output and no contract',
+  'parity [].result.address': 'see result.output',
+  'parity [].result.code': 'see result.output',
+  'parity [].blockHash': 'the headers have different timestamps',
 };
 
-async function ask(url, calls) {
+async function batch(url, calls) {
   const body = calls.map(([method, params], id) => ({ jsonrpc: '2.0', id, method, params }));
-  const answer = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
-  return (await answer.json()).sort((a, b) => a.id - b.id).map(({ result, error }) => (error ? { error } : result));
+  const response = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+  return (await response.json()).sort((a, b) => a.id - b.id).map(({ result, error }) => (error ? { error } : result));
 }
 
 async function call(url, method, ...params) {
-  const [result] = await ask(url, [[method, params]]);
+  const [result] = await batch(url, [[method, params]]);
   if (result?.error?.code) throw new Error(`${method}: ${result.error.message}`);
   return result;
 }
@@ -78,10 +78,10 @@ function compare(path, ours, theirs, found) {
   if (isDeepStrictEqual(ours, theirs)) return;
   const both = [ours, theirs];
   if (both.every(Array.isArray) && ours.length === theirs.length) {
-    ours.forEach((one, index) => compare(`${path}[]`, one, theirs[index], found));
+    ours.forEach((item, index) => compare(`${path}[]`, item, theirs[index], found));
   } else if (both.every((value) => value && typeof value === 'object' && !Array.isArray(value))) {
     for (const name of new Set(both.flatMap(Object.keys))) {
-      // Accounts and slots are names too.
+      // Addresses and storage slots are keys too, so group them under a wildcard.
       const field = name.startsWith('0x') ? '*' : name;
       compare(path ? `${path}.${field}` : field, ours[name], theirs[name], found);
     }
@@ -100,19 +100,19 @@ const nonces = new Map(senders.map((sender) => [sender, 0]));
 const hashes = [];
 let anvil, url;
 
-/// The transaction of a block: kinds of transactions and of what the contract does take turns.
+/// Returns the transaction for a block, cycling through the scenarios.
 function transaction(block) {
   if (block === 0) return { data: bytecode, gasLimit: 3_000_000 };
-  const does = (name, ...inputs) => ({ to: contract, data: traced.encodeFunctionData(name, inputs) });
+  const invoke = (name, ...inputs) => ({ to: contract, data: traced.encodeFunctionData(name, inputs) });
   const kinds = [
     () => ({ to: account(9).address, value: block }),
-    () => ({ ...does('calls', block), value: 2 * block }),
-    () => does('caught', block),
-    () => does('fails', block),
-    () => ({ ...does('creates', block), value: block }),
-    () => does('deep', block % 12),
-    () => does('hashes', block),
-    () => ({ ...does('calls', block), gasLimit: 40_000 }),
+    () => ({ ...invoke('calls', block), value: 2 * block }),
+    () => invoke('caught', block),
+    () => invoke('fails', block),
+    () => ({ ...invoke('creates', block), value: block }),
+    () => invoke('deep', block % 12),
+    () => invoke('hashes', block),
+    () => ({ ...invoke('calls', block), gasLimit: 40_000 }),
     () => ({ data: '0x60016000fd' }),
     () => ({ data: '0x' + '5b'.repeat(block % 50) + 'fe' }),
     () => ({ to: '0x' + '0'.repeat(39) + '4', data: '0x' + '01'.repeat(block % 70) }),
@@ -140,7 +140,7 @@ await step('anvil starts', async () => {
   await until('anvil', () => call(url, 'eth_chainId').catch(() => undefined));
 });
 
-await step(`${BLOCKS} transactions do the same on both, each in a block of its own`, async () => {
+await step(`${BLOCKS} transactions have the same receipts on both nodes`, async () => {
   for (let block = 0; block < BLOCKS; block++) {
     const raw = await sign(block);
     const { transactionHash, blockNumber, gasUsed, status } = await call(http, 'eth_sendRawTransactionSync', raw);
@@ -156,16 +156,16 @@ await step(`${BLOCKS} transactions do the same on both, each in a block of its o
 }, RUN_MS_MAX);
 
 const differences = new Map();
-await step('their traces are compared', async () => {
+await step('compares the traces', async () => {
   for (const [index, hash] of hashes.entries()) {
-    const questions = Object.values(QUESTIONS).map((question) => question(hash));
-    const [ours, theirs] = await Promise.all([ask(http, questions), ask(url, questions)]);
-    Object.keys(QUESTIONS).forEach((question, at) => {
+    const requests = Object.values(TRACE_REQUESTS).map((build) => build(hash));
+    const [ours, theirs] = await Promise.all([batch(http, requests), batch(url, requests)]);
+    Object.keys(TRACE_REQUESTS).forEach((tracer, at) => {
       const seen = new Set();
-      const other = LEFT_OUT[question]?.(theirs[at]) ?? theirs[at];
+      const other = ANVIL_FILTERS[tracer]?.(theirs[at]) ?? theirs[at];
       compare('', ours[at], other, (field, own, other) => {
-        const key = `${question} ${field}`;
-        const known = differences.get(key) ?? { question, field, traces: 0, example: { block: index + 1, own, other } };
+        const key = `${tracer} ${field}`;
+        const known = differences.get(key) ?? { tracer, field, traces: 0, example: { block: index + 1, own, other } };
         if (!seen.has(key)) known.traces += 1;
         seen.add(key);
         differences.set(key, known);
@@ -174,13 +174,13 @@ await step('their traces are compared', async () => {
   }
 }, RUN_MS_MAX);
 
-await step('accounts before a transaction are those after the block before', async () => {
+await step('the prestate matches the state of the parent block', async () => {
   for (const [index, hash] of hashes.entries()) {
-    const [ours, theirs] = await Promise.all([http, url].map((node) => ask(node, [QUESTIONS.before(hash)]).then(([accounts]) => accounts)));
+    const [ours, theirs] = await Promise.all([http, url].map((node) => batch(node, [TRACE_REQUESTS.before(hash)]).then(([accounts]) => accounts)));
     const accounts = [...new Set([...Object.keys(ours), ...Object.keys(theirs)])];
     const before = toQuantity(index);
-    const questions = ['eth_getBalance', 'eth_getTransactionCount', 'eth_getCode'];
-    const found = await ask(http, accounts.flatMap((address) => questions.map((method) => [method, [address, before]])));
+    const methods = ['eth_getBalance', 'eth_getTransactionCount', 'eth_getCode'];
+    const found = await batch(http, accounts.flatMap((address) => methods.map((method) => [method, [address, before]])));
     accounts.forEach((address, at) => {
       const [balance, nonce, code] = found.slice(3 * at, 3 * at + 3);
       const { balance: known = '0x0', nonce: count = 0, code: text = '0x' } = ours[address] ?? {};
@@ -190,14 +190,14 @@ await step('accounts before a transaction are those after the block before', asy
 }, RUN_MS_MAX);
 
 const short = (value) => (JSON.stringify(value) ?? 'nothing').slice(0, 120);
-for (const { question, field, traces, example } of differences.values()) {
-  const why = KNOWN[`${question} ${field}`] ?? 'UNKNOWN';
-  console.log(`     ${question} ${field}: ${traces} traces, in block ${example.block} ${short(example.own)}, anvil ${short(example.other)}: ${why}`);
+for (const { tracer, field, traces, example } of differences.values()) {
+  const reason = KNOWN[`${tracer} ${field}`] ?? 'UNKNOWN';
+  console.log(`     ${tracer} ${field}: ${traces} traces, in block ${example.block} ${short(example.own)}, anvil ${short(example.other)}: ${reason}`);
 }
-for (const question of Object.keys(QUESTIONS)) {
-  await step(`${question}: ${hashes.length} traces are equal but for known differences`, () => {
-    const fields = [...differences.values()].filter((one) => one.question === question).map((one) => one.field);
-    assert.deepEqual(fields.filter((field) => !(`${question} ${field}` in KNOWN)), []);
+for (const tracer of Object.keys(TRACE_REQUESTS)) {
+  await step(`${tracer}: ${hashes.length} traces match except for known differences`, () => {
+    const fields = [...differences.values()].filter((item) => item.tracer === tracer).map((item) => item.field);
+    assert.deepEqual(fields.filter((field) => !(`${tracer} ${field}` in KNOWN)), []);
   });
 }
 

@@ -1,4 +1,4 @@
-// viem against a development node.
+// Tests viem against a development node.
 import { readFileSync } from 'node:fs';
 import {
   createPublicClient, createWalletClient, defineChain, http as httpTransport, webSocket, parseEther, parseEventLogs,
@@ -112,10 +112,10 @@ await step('decodes revert reasons', async () => {
 
 await step('overrides state in a call', async () => {
   const code = await client.getCode({ address });
-  const elsewhere = '0x00000000000000000000000000000000000c0de0';
+  const overridden = '0x00000000000000000000000000000000000c0de0';
   const supply = await client.readContract({
-    address: elsewhere, abi, functionName: 'totalSupply',
-    stateOverride: [{ address: elsewhere, code, stateDiff: [{ slot: `0x${'00'.repeat(31)}02`, value: `0x${'00'.repeat(31)}2a` }] }],
+    address: overridden, abi, functionName: 'totalSupply',
+    stateOverride: [{ address: overridden, code, stateDiff: [{ slot: `0x${'00'.repeat(31)}02`, value: `0x${'00'.repeat(31)}2a` }] }],
   });
   assert.equal(supply, 42n);
 });
@@ -150,7 +150,7 @@ await step('follows heads, logs and pending transactions by WebSocket', async ()
     socket.watchContractEvent({ address, abi, eventName: 'Transfer', onLogs: (logs) => logs.forEach((log) => values.push(log.args.value)) }),
     socket.watchPendingTransactions({ onTransactions: (list) => hashes.push(...list) }),
   ];
-  // The subscriptions are on their way; this answer comes after theirs on the same connection.
+  // This response arrives after those of the subscription requests, which use the same connection.
   await socket.getChainId();
   await new Promise((resolve) => setTimeout(resolve, 200));
   const hash = await owner.writeContract({ address, abi, functionName: 'transfer', args: [friend, 66n] });
@@ -161,7 +161,7 @@ await step('follows heads, logs and pending transactions by WebSocket', async ()
   stops.forEach((stop) => stop());
 });
 
-await step('a foreign trie accepts the proof', async () => {
+await step('an independent trie implementation verifies the proof', async () => {
   const block = await client.getBlock();
   const slot = `0x${'00'.repeat(31)}02`;
   const proof = await client.getProof({ address, storageKeys: [slot], blockNumber: block.number });

@@ -1,4 +1,4 @@
-// web3.js 4, which many programs still use, against a development node.
+// Tests web3.js 4, which is still widely used, against a development node.
 import { readFileSync } from 'node:fs';
 import { HDNodeWallet, Mnemonic } from 'ethers';
 import { Web3 } from 'web3';

@@ -1,4 +1,4 @@
-"""web3.py against a development node; proofs are checked with py-trie, not with our own trie."""
+"""Tests web3.py against a development node. Proofs are verified with py-trie, as an independent implementation."""
 
 import asyncio
 import json
@@ -20,7 +20,7 @@ THINGS = "0x0000000000000000000000000000000000007101"
 SYSTEM = Account.from_key(Web3.keccak(text="pervade system account")).address
 FRIEND = Web3.to_checksum_address("0x0000000000000000000000000000000000033e63")
 
-def of_database(name, inputs, outputs=()):
+def abi_function(name, inputs, outputs=()):
     def as_parameters(types):
         return [{"name": f"p{i}", "type": kind} for i, kind in enumerate(types)]
 
@@ -29,9 +29,9 @@ def of_database(name, inputs, outputs=()):
 
 
 DATABASE_ABI = [
-    of_database("open", ["bytes32"]),
-    of_database("put", ["bytes32", "bytes32", "bytes32", "bytes"]),
-    of_database("slotOf", ["bytes32", "bytes32", "bytes32"], ["bytes32"]),
+    abi_function("open", ["bytes32"]),
+    abi_function("put", ["bytes32", "bytes32", "bytes32", "bytes"]),
+    abi_function("slotOf", ["bytes32", "bytes32", "bytes32"], ["bytes32"]),
 ]
 
 Account.enable_unaudited_hdwallet_features()
@@ -154,13 +154,13 @@ def replaces_a_stuck_transaction():
     except TransactionNotFound:
         pass
     else:
-        raise AssertionError("the replaced transaction is still there")
+        raise AssertionError("the replaced transaction is still known")
     try:
         send(stuck, {"to": FRIEND, "value": 3, "nonce": nonce, "gas": 21000})
     except Web3RPCError as error:
         assert "nonce too low" in str(error), error
     else:
-        raise AssertionError("an old nonce was taken")
+        raise AssertionError("a used nonce was accepted")
 
 
 @step
@@ -184,12 +184,12 @@ def follows_heads_and_logs_by_websocket():
 
 
 def leaf(root, key, nodes):
-    """The value under keccak(key) that the nodes prove, or b'' for proven absence."""
+    """Returns the value that the nodes prove for keccak(key), or b'' if they prove its absence."""
     return HexaryTrie.get_from_proof(root, Web3.keccak(key), [rlp.decode(bytes(node)) for node in nodes])
 
 
 @step
-def a_foreign_trie_accepts_the_proofs():
+def py_trie_verifies_the_proofs():
     block = w3.eth.get_block("latest")
     for address in (token.address, owner.address, Web3.to_checksum_address("0x" + "34" * 20)):
         proof = w3.eth.get_proof(address, [2, 9], block["number"])
@@ -210,26 +210,26 @@ def a_foreign_trie_accepts_the_proofs():
 
 
 @step
-def decodes_what_the_protocol_itself_sent():
-    # Made by what other clients asked of things before.
+def decodes_system_transactions():
+    # The requests of earlier clients created these transactions.
     logs = w3.eth.get_logs({"address": THINGS, "fromBlock": 0})
     sent = [w3.eth.get_transaction(log["transactionHash"]) for log in logs]
     found = [transaction for transaction in sent if transaction["from"] == SYSTEM]
-    assert found, "there is none"
+    assert found, "no system transaction found"
     for transaction in found[:8]:
         assert (transaction["type"], transaction["gasPrice"], transaction["to"]) == (0, 0, THINGS)
         number = rlp.sedes.big_endian_int.serialize
-        whole = [number(transaction[name]) for name in ("nonce", "gasPrice", "gas")]
-        whole += [bytes.fromhex(THINGS[2:]), number(transaction["value"]), bytes(transaction["input"]), number(transaction["v"])]
-        whole += [number(int.from_bytes(bytes(transaction[name]), "big")) for name in ("r", "s")]
-        raw = rlp.encode(whole)
+        fields = [number(transaction[name]) for name in ("nonce", "gasPrice", "gas")]
+        fields += [bytes.fromhex(THINGS[2:]), number(transaction["value"]), bytes(transaction["input"]), number(transaction["v"])]
+        fields += [number(int.from_bytes(bytes(transaction[name]), "big")) for name in ("r", "s")]
+        raw = rlp.encode(fields)
         assert Web3.keccak(raw) == transaction["hash"]
         assert Account.recover_transaction(raw) == SYSTEM
         assert w3.eth.get_transaction_receipt(transaction["hash"])["status"] == 1
 
 
 @step
-def a_foreign_trie_finds_rows_of_the_contract_database():
+def py_trie_verifies_contract_database_rows():
     contract = w3.eth.contract(Web3.to_checksum_address("0x" + "7102".rjust(40, "0")), abi=DATABASE_ABI)
 
     def write(function, *arguments):
@@ -243,7 +243,7 @@ def a_foreign_trie_finds_rows_of_the_contract_database():
     short, long = b"21.5 degrees", bytes(range(256)) * 4
     write("put", database, table, rows["short"], short)
     write("put", database, table, rows["long"], long)
-    # What the book says of a row's two slots, from the value and the row's number.
+    # The two slots of each row, as docs/reference/contract-database.md specifies them.
     expected = {
         "short": [int.from_bytes(short.ljust(27, b"\0") + bytes([0, 0, 0, 1, 0x40 | (len(short) + 1)]), "big"), 0],
         "long": [2 << 8 | 0x40 | 34, int.from_bytes(Web3.keccak(long), "big")],
@@ -254,9 +254,9 @@ def a_foreign_trie_finds_rows_of_the_contract_database():
         slot = int.from_bytes(contract.functions.slotOf(database, table, key).call(), "big")
         proof = w3.eth.get_proof(contract.address, [slot, slot + 1], block["number"])
         account = rlp.decode(leaf(bytes(block["stateRoot"]), bytes.fromhex(contract.address[2:]), proof["accountProof"]))
-        for place in range(2):
-            found = leaf(account[2], (slot + place).to_bytes(32, "big"), proof["storageProof"][place]["proof"])
-            assert int.from_bytes(rlp.decode(found) if found else b"", "big") == expected[name][place], (name, place)
+        for offset in range(2):
+            found = leaf(account[2], (slot + offset).to_bytes(32, "big"), proof["storageProof"][offset]["proof"])
+            assert int.from_bytes(rlp.decode(found) if found else b"", "big") == expected[name][offset], (name, offset)
 
 
 def main():
@@ -266,7 +266,7 @@ def main():
         try:
             body()
             print(f"ok   {name}", flush=True)
-        except Exception:  # any failure of a step is a failed test; the others go on
+        except Exception:  # A failed step does not stop the remaining steps.
             failed += 1
             print(f"FAIL {name}: {traceback.format_exc()}", flush=True)
     print(f"{len(steps) - failed} passed, {failed} failed")

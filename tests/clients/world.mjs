@@ -1,4 +1,4 @@
-// What stands around contracts in tests: devices that sign, gateways that report, models and mappings.
+// Test fixtures for contracts: devices that sign, gateways that report, models and mappings.
 import { readFileSync } from 'node:fs';
 import { AbiCoder, Contract, ContractFactory, Signature, Wallet, hexlify, id, keccak256, toUtf8Bytes } from 'ethers';
 import { compile } from './solidity.mjs';
@@ -21,13 +21,13 @@ const STRUCTS = {
     { name: 'thing', type: 'bytes32' }, { name: 'generation', type: 'uint64' }, { name: 'sequence', type: 'uint64' },
     { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
   ],
-  Answer: [
+  ThingResponse: [
     { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
     { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
   ],
 };
 
-/// The precompiles, as the account that owns the things calls them.
+/// The precompiles, connected to the account that owns the things.
 export class World {
   constructor(owner, chainId) {
     this.owner = owner;
@@ -49,7 +49,7 @@ export class World {
     return deployed;
   }
 
-  /// A registered device. Its key is a function of its name.
+  /// Registers a device whose key is derived from its name.
   async device(name, properties = {}, title = name) {
     const signer = new Wallet(id(name));
     const device = { id: `urn:example:${name}`, signer, sequence: 0n, properties };
@@ -66,19 +66,19 @@ export class World {
     return device;
   }
 
-  /// Lets a contract use a device: bits of operations.
+  /// Grants a contract access to a device. `operations` is a bit mask.
   async grant(device, contract, operations) {
     await (await this.things.grant(device.thing, await contract.getAddress(), operations, 2n ** 64n - 1n)).wait();
   }
 
-  /// Gateways of a device, each with a key of its own.
+  /// Assigns `count` gateways to a device, each with its own key.
   async gateways(device, count) {
     const gateways = Array.from({ length: count }, (_, index) => new Wallet(id(`${device.id} gateway ${index}`)));
     await (await this.things.assignGateways(device.thing, gateways.map((gateway) => gateway.address))).wait();
     return gateways;
   }
 
-  /// What a device publishes: signed, with the next sequence unless one is given.
+  /// Signs a device message. The sequence defaults to the device's next one.
   async message(device, payload, { ageMs = 0, mappingId = zero32, signer = device.signer, sequence = ++device.sequence } = {}) {
     const bytes = toUtf8Bytes(typeof payload === 'string' ? payload : JSON.stringify(payload));
     const observedAtMs = BigInt(Date.now() - ageMs);
@@ -91,25 +91,25 @@ export class World {
     return (await this.things.publish(message)).wait();
   }
 
-  /// A gateway's word about a request.
-  async answer(gateway, requestId, code, result, observedAtMs = BigInt(Date.now())) {
+  /// Signs a gateway's response to a request.
+  async signResponse(gateway, requestId, code, result, observedAtMs = BigInt(Date.now())) {
     const value = { requestId, attempt: 1, code, resultHash: keccak256(result), observedAtMs };
-    return { ...value, result: '0x', signature: await this.sign(gateway, 'Answer', value) };
+    return { ...value, result: '0x', signature: await this.sign(gateway, 'ThingResponse', value) };
   }
 
-  /// Reports; the transaction goes to whoever `relay` connects to, by default the owner.
-  async report(requestId, code, result, answers) {
-    const proof = encode(PROOF, [this.owner.address, answers]);
+  /// Reports a request's result from the owner's account, with the responses as proof.
+  async report(requestId, code, result, responses) {
+    const proof = encode(PROOF, [this.owner.address, responses]);
     return (await this.things.report(requestId, code, result, proof)).wait();
   }
 
-  /// The request that a transaction made.
+  /// Returns the ID of the request that a transaction created.
   requested(receipt) {
     const logs = receipt.logs.map((log) => this.things.interface.parseLog(log)).filter(Boolean);
     return logs.find((log) => log.name === 'Requested').args.requestId;
   }
 
-  /// Defines a model and a JSON mapping; answers both identifiers.
+  /// Defines a model and a JSON mapping from files, and returns both IDs.
   async define(modelFile, mappingFile) {
     const read = (file) => JSON.parse(readFileSync(new URL(file, library)));
     return this.defineDocuments(read(modelFile), read(mappingFile));
@@ -132,15 +132,16 @@ export class World {
     return { model: modelId, mappingId };
   }
 
-  /// What gateways sign for a request with a mapping. An observation without a time of its own has time 0.
+  /// Returns the result that gateways sign for a request with a mapping. An observation without its own timestamp has
+  /// time 0.
   async read(mappingId, thing, payload) {
     const found = await this.semantics.normalize.staticCall(mappingId, thing, toUtf8Bytes(JSON.stringify(payload)));
-    const observations = found.map((said) => ({ ...said.toObject(true), timeMs: 0n }));
+    const observations = found.map((observation) => ({ ...observation.toObject(true), timeMs: 0n }));
     return encode([OBSERVATIONS], [observations]);
   }
 }
 
-/// The same signature with one bit turned.
+/// Returns the signature with one bit flipped.
 export function forged(signature) {
   const { r, s, v } = Signature.from(signature);
   const last = (parseInt(r.slice(-1), 16) ^ 1).toString(16);

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Things of node-wot and wotpy behind the gateway of a node of their own: wot.sh PERVADE_BINARY, or --install to install them only
+# Tests the gateway of a fresh node with node-wot and wotpy things: wot.sh PERVADE_BINARY. `--install` only installs
+# them.
 set -euo pipefail
-# The program is named from where the caller is.
+# Resolve the binary's path before changing directory.
 [ ! -f "$1" ] || set -- "$(realpath "$1")"
 cd "$(dirname "$0")"
 venv=${PERVADE_CLIENTS_VENV:-$PWD/.venv}-wot
@@ -9,7 +10,7 @@ venv=${PERVADE_CLIENTS_VENV:-$PWD/.venv}-wot
 if ! cmp --silent wot/package-lock.json wot/node_modules/.installed; then
   (cd wot && npm ci --silent --ignore-scripts && cp package-lock.json node_modules/.installed)
 fi
-# wotpy wants older packages than the other clients.
+# wotpy requires older packages than the other clients.
 if ! cmp --silent wot/requirements.txt "$venv/.installed"; then
   rm -rf "$venv"
   python3 -m venv "$venv"

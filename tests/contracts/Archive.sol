@@ -5,9 +5,9 @@ import {DatabaseClient} from "../../contracts/DatabaseClient.sol";
 import {IThings} from "../../contracts/IThings.sol";
 import {ThingClient} from "../../contracts/ThingClient.sol";
 
-/// @title Files that stand outside, and their identifiers here
-/// @notice `keep` writes a text into an object store that is a thing. When the store has taken it, its content identifier
-/// stands in the Contract Database; `read` fetches it by that, whoever has it.
+/// @title Stores files off chain and their content identifiers on chain
+/// @notice `keep` writes a string to an object store that is registered as a thing. Once the store has accepted it, its
+/// content identifier is saved in the Contract Database. `read` fetches the file by that identifier from any source.
 contract Archive is ThingClient, DatabaseClient {
     bytes32 internal constant FILES = "files";
 
@@ -18,7 +18,7 @@ contract Archive is ThingClient, DatabaseClient {
 
     bytes32 public immutable store;
     mapping(uint256 requestId => Writing) internal writing;
-    /// @notice Of what was read last.
+    /// @notice The hash of the most recently read file.
     bytes32 public readHash;
     uint256 public done;
     uint16 public failure;
@@ -27,14 +27,14 @@ contract Archive is ThingClient, DatabaseClient {
         store = store_;
     }
 
-    /// @param id content identifier of the text, as the store's addresses have it
-    /// @param text nothing that JSON would escape
+    /// @param id The content identifier of `text`, in the form that the store's URLs use.
+    /// @param text The file's contents. It must not contain characters that JSON escapes.
     function keep(bytes32 name, bytes calldata id, bytes calldata text) external {
         bytes[] memory blocks = new bytes[](1);
         blocks[0] = text;
         DATABASE.verifyContent(id, 0, 0, blocks);
         bytes memory input = abi.encodePacked('{"uriVariables":{"cid":"', id, '"},"data":"', text, '"}');
-        uint256 request = _request(store, IThings.Operation.WriteProperty, "file", input, IThings.Agreement.Gateway, 0);
+        uint256 request = _request(store, IThings.Operation.WriteProperty, "file", input, IThings.Aggregation.Gateway, 0);
         writing[request] = Writing(name, id);
     }
 
@@ -44,15 +44,15 @@ contract Archive is ThingClient, DatabaseClient {
 
     function readId(bytes memory id) public {
         DATABASE.fetchContent(
-            id, 0, 0, _asked(store, IThings.Operation.ReadProperty, "file", "", IThings.Agreement.Gateway, 0)
+            id, 0, 0, _buildRequest(store, IThings.Operation.ReadProperty, "file", "", IThings.Aggregation.Gateway, 0)
         );
     }
 
-    function _gateways() internal pure override returns (uint8) { return 1; }
+    function _minGateways() internal pure override returns (uint8) { return 1; }
 
-    function _attempts() internal pure override returns (uint8) { return 1; }
+    function _maxAttempts() internal pure override returns (uint8) { return 1; }
 
-    function _resultBytes() internal pure override returns (uint32) { return 4096; }
+    function _maxResultBytes() internal pure override returns (uint32) { return 4096; }
 
     function _onResult(uint256 requestId, bytes calldata result) internal override {
         Writing storage written = writing[requestId];

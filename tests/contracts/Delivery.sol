@@ -3,8 +3,8 @@ pragma solidity ^0.8.24;
 
 import {IThings} from "../../contracts/IThings.sol";
 
-/// @title Pays a supplier when the receiving dock confirms a delivery, and the buyer back when it never does
-/// @notice The dock is a thing: the first message that it signs and publishes is the confirmation.
+/// @title Pays the supplier when the receiving dock confirms a delivery, or refunds the buyer after a deadline
+/// @notice The dock is a thing. The first signed message that it publishes is the confirmation.
 contract Delivery {
     IThings internal constant THINGS = IThings(0x0000000000000000000000000000000000007101);
 
@@ -32,12 +32,13 @@ contract Delivery {
         (buyer, supplier, dock, deadline) = (msg.sender, supplier_, dock_, deadline_);
     }
 
-    /// @notice Begins to watch; the dock's owner has granted it. The value pays for the triggers.
+    /// @notice Creates the triggers. The dock's owner must have granted permission. The value sent pays for the
+    /// triggers.
     function begin() external payable {
         if (msg.sender != buyer) revert OnlyBuyer();
         if (confirmation != 0) revert Begun();
-        confirmation = THINGS.watch{value: msg.value}(_trigger(IThings.TriggerKind.Published, this.confirmed.selector, 0));
-        expiry = THINGS.watch(_trigger(IThings.TriggerKind.AtTime, this.expired.selector, deadline));
+        confirmation = THINGS.createTrigger{value: msg.value}(_trigger(IThings.TriggerKind.Published, this.confirmed.selector, 0));
+        expiry = THINGS.createTrigger(_trigger(IThings.TriggerKind.AtTime, this.expired.selector, deadline));
     }
 
     function confirmed(uint256, bytes32, bytes32, int256, int8, uint64) external onlyThings {

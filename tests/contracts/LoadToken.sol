@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.30;
 
-/// A plain ERC-20 for load tests: what a transfer costs here, it costs in any. Who deploys it owns the supply.
+/// A minimal ERC-20 for load tests, with the usual transfer cost. The deployer receives the whole supply.
 contract LoadToken {
     string public constant name = "Load";
     string public constant symbol = "LOAD";
@@ -49,11 +49,11 @@ contract LoadToken {
     }
 }
 
-/// Writes slots that nobody wrote before.
+/// Writes to storage slots that have never been written.
 contract FreshSlots {
     mapping(uint256 => uint256) public slots;
 
-    /// Four slots, keyed by the first of them.
+    /// Writes four slots with consecutive keys, starting at `first`.
     function write(uint256 first) external {
         for (uint256 i = 0; i < 4; i++) {
             slots[first + i] = first + i + 1;

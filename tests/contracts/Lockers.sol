@@ -4,13 +4,13 @@ pragma solidity ^0.8.24;
 import {IThings} from "../../contracts/IThings.sol";
 import {ThingClient} from "../../contracts/ThingClient.sol";
 
-/// @title Opens lockers: one command each, carried out once
+/// @title Opens lockers with one command each, which must be executed exactly once
 contract Lockers is ThingClient {
     uint256 public done;
     uint256 public failed;
     uint256 public asked;
 
-    /// @notice Opens lockers `first` to `first + count - 1` of a wall of them.
+    /// @notice Opens the lockers `first` to `first + count - 1` of the locker wall `wall`.
     function open(bytes32 wall, uint256 first, uint256 count) external {
         for (uint256 number = first; number < first + count; number++) {
             _invoke(wall, "open", abi.encodePacked('{"locker":', _decimal(number), "}"));
@@ -18,7 +18,7 @@ contract Lockers is ThingClient {
         asked += count;
     }
 
-    function _attempts() internal pure override returns (uint8) { return 16; }
+    function _maxAttempts() internal pure override returns (uint8) { return 16; }
 
     function _callbackGas() internal pure override returns (uint32) { return 60_000; }
 

@@ -5,13 +5,13 @@ import {DatabaseClient} from "../../contracts/DatabaseClient.sol";
 import {IContractDatabase} from "../../contracts/IContractDatabase.sol";
 import {Shipment, ShipmentRows} from "../../contracts/examples/ShipmentRows.sol";
 
-/// @notice The rows of Freight in a table without indexes, and a database behind a proxy.
+/// @notice Stores the rows of Freight in a table without indexes. It can also be used behind a proxy.
 contract Parcels is DatabaseClient {
     constructor() DatabaseClient(0, msg.sender) {
         _declare();
     }
 
-    /// @notice What a proxy calls once.
+    /// @notice The initializer, which a proxy calls once.
     function initialize() external {
         _openDatabase();
         _declare();

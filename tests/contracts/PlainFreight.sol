@@ -3,7 +3,7 @@ pragma solidity ^0.8.24;
 
 import {Shipment, ShipmentPage} from "../../contracts/examples/ShipmentRows.sol";
 
-/// @notice What Freight of the examples does, with mappings and arrays of its own.
+/// @notice An equivalent of the Freight example that uses Solidity mappings and arrays.
 contract PlainFreight {
     struct Position { uint64 timeMs; int32 latitude; int32 longitude; }
 
@@ -31,7 +31,7 @@ contract PlainFreight {
         id = _add(shipment);
     }
 
-    /// @notice The same, to be listed by customer.
+    /// @notice Like `create`, but also indexes the shipment by customer.
     function createListed(Shipment calldata shipment) external onlyCompany returns (uint256 id) {
         id = _add(shipment);
         idsOf[shipment.customer].push(id);

@@ -4,7 +4,7 @@ pragma solidity ^0.8.24;
 import {IContractDatabase} from "../../contracts/IContractDatabase.sol";
 import {Freight} from "../../contracts/examples/Freight.sol";
 
-/// @notice Freight whose events say all that was written, and which makes many of them at once.
+/// @notice Freight with events that include the written values, and a function that emits many of them at once.
 contract ReportedFreight is Freight {
     constructor() Freight(0) {
         DATABASE.setEvents(database(), IContractDatabase.Events.Values);

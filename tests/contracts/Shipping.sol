@@ -4,36 +4,36 @@ pragma solidity ^0.8.24;
 import {IThings} from "../../contracts/IThings.sol";
 import {ThingClient} from "../../contracts/ThingClient.sol";
 
-/// @title What shipping a device costs, as the carrier's service says it
-/// @notice Asks the service through all gateways. More than two thirds of them must bring the same answer; else the price
-/// that was agreed beforehand holds.
+/// @title Queries a carrier's service for the cost of shipping a device
+/// @notice The request goes through all gateways, and more than two thirds of them must return the same response.
+/// Otherwise, the contract uses the agreed fallback price.
 contract Shipping is ThingClient {
     bytes32 public immutable carrier;
     uint256 public immutable fallbackPrice;
-    uint8 public immutable leastGateways;
+    uint8 public immutable minGateways;
 
-    /// @notice In slot 0, for whoever proves it.
+    /// @notice The price is in slot 0, so that tests can request a storage proof for it.
     uint256 public price;
     uint16 public failure;
     uint256 public lastRequest;
 
     error NotANumber();
 
-    /// @param gateways_ least number of gateways that must serve the carrier
+    /// @param gateways_ The minimum number of gateways that must serve the carrier.
     constructor(bytes32 carrier_, uint256 fallbackPrice_, uint8 gateways_) {
-        (carrier, fallbackPrice, leastGateways) = (carrier_, fallbackPrice_, gateways_);
+        (carrier, fallbackPrice, minGateways) = (carrier_, fallbackPrice_, gateways_);
     }
 
-    /// @param device what is shipped; letters and digits
+    /// @param device The name of the shipped device, in letters and digits.
     function ask(string calldata device) external {
         bytes memory input = abi.encodePacked('{"uriVariables":{"device":"', device, '"}}');
         lastRequest =
-            _request(carrier, IThings.Operation.ReadProperty, "shipmentCost", input, IThings.Agreement.Identical, 0);
+            _request(carrier, IThings.Operation.ReadProperty, "shipmentCost", input, IThings.Aggregation.Identical, 0);
     }
 
-    function _gateways() internal view override returns (uint8) { return leastGateways; }
+    function _minGateways() internal view override returns (uint8) { return minGateways; }
 
-    function _attempts() internal pure override returns (uint8) { return 1; }
+    function _maxAttempts() internal pure override returns (uint8) { return 1; }
 
     function _onResult(uint256, bytes calldata result) internal override {
         price = _parse(result);

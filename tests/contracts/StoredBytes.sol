@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
-/// What a contract does without the Contract Database: `bytes` in its own storage.
+/// A baseline for gas comparisons that stores `bytes` in its own storage instead of the Contract Database.
 contract StoredBytes {
     mapping(bytes32 => bytes) private values;
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.20;
 
-/// A plain ERC-20 for the tests: the deployer owns the first supply. Storage: `balanceOf` is slot 0, `allowance` slot 1,
-/// `totalSupply` slot 2, `fresh` slot 3.
+/// A minimal ERC-20 for tests. The deployer receives the initial supply. Storage layout: `balanceOf` is slot 0,
+/// `allowance` slot 1, `totalSupply` slot 2 and `fresh` slot 3.
 contract Token {
     string public constant name = "Pervade Test Token";
     string public constant symbol = "PTT";
@@ -47,7 +47,7 @@ contract Token {
         return true;
     }
 
-    /// Writes `count` slots that were never written before; for load tests.
+    /// Writes `count` previously unused slots, for load tests.
     function fill(uint256 first, uint256 count) external {
         for (uint256 i = first; i < first + count; i++) fresh[i] = i + 1;
     }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
-/// What others call: it keeps, refuses, runs out of gas and ends.
+/// A callee that can store a value, revert, run out of gas or self-destruct.
 contract Called {
     event Kept(address indexed by, uint256 indexed value, bytes data);
 
-    error Refused(uint256 code);
+    error Failed(uint256 code);
 
     uint256 public value;
 
@@ -19,10 +19,10 @@ contract Called {
         emit Kept(msg.sender, next, msg.data);
     }
 
-    function refuse(uint256 code) external {
+    function fail(uint256 code) external {
         value = code;
-        if (code % 3 == 0) revert Refused(code);
-        require(code % 3 == 1, "refused");
+        if (code % 3 == 0) revert Failed(code);
+        require(code % 3 == 1, "requirement not met");
         assert(code % 3 == 2);
         revert();
     }
@@ -36,7 +36,7 @@ contract Called {
     }
 }
 
-/// Does all that a trace can show, by number. Nothing depends on the block.
+/// Exercises everything that a trace can show, driven by a number. The behavior does not depend on the block.
 contract Traced {
     uint256 public value;
     mapping(uint256 => uint256) public slots;
@@ -44,7 +44,7 @@ contract Traced {
 
     receive() external payable {}
 
-    /// Plain calls of each kind, with and without value.
+    /// Makes successful calls of each kind, with and without value.
     function calls(uint256 n) external payable {
         called.keep{value: msg.value / 2}(n);
         slots[n % 7] = called.value();
@@ -53,35 +53,35 @@ contract Traced {
         require(done && paid);
     }
 
-    /// Failures of each kind that are caught.
+    /// Causes and catches failures of each kind.
     function caught(uint256 n) external {
-        try called.refuse(n) {} catch {}
+        try called.fail(n) {} catch {}
         try called.burn{gas: 30_000}() {} catch {}
         (bool done, ) = address(called).call{gas: 5_000}(hex"12345678");
         slots[n] = done ? 1 : 2;
     }
 
-    /// A failure that is not caught.
+    /// Causes a failure that is not caught.
     function fails(uint256 n) external {
         slots[n] = n;
-        called.refuse(n);
+        called.fail(n);
     }
 
-    /// Contracts that are made, one of which ends at once.
+    /// Creates two contracts, one of which self-destructs immediately.
     function creates(uint256 n) external payable {
         Called first = new Called{value: msg.value}(n);
         Called second = new Called{salt: bytes32(n)}(n);
         first.end(payable(address(second)));
     }
 
-    /// Calls inside calls.
+    /// Makes nested calls.
     function deep(uint256 depth) external returns (uint256) {
         if (depth == 0) return called.keep(value);
         value = this.deep(depth - 1) + depth;
         return value;
     }
 
-    /// Ethereum's precompiles.
+    /// Calls Ethereum's precompiles.
     function hashes(uint256 n) external {
         bytes memory data = abi.encode(n, "words to hash", n);
         bytes32 digest = sha256(data) ^ bytes32(ripemd160(data)) ^ keccak256(data);

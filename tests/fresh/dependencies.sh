@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# `scripts/install-deps.sh` in a minimal Debian, where it runs as root: scripts/in-debian.sh bookworm /src/tests/fresh/dependencies.sh
+# Tests `scripts/install-deps.sh` as root in a minimal Debian system:
+#
+#   scripts/in-debian.sh bookworm /src/tests/fresh/dependencies.sh
 set -euo pipefail
 passed=0 failed=0
-check() { # check WHAT COMMAND...
+check() { # check DESCRIPTION COMMAND...
   if "${@:2}"; then
     passed=$((passed + 1))
   else
@@ -10,24 +12,24 @@ check() { # check WHAT COMMAND...
     echo "FAILED: $1"
   fi
 }
-install() { # install STATUS-WANTED COMMAND...: what it says is in $said
+install() { # install EXPECTED-STATUS COMMAND...: stores the output in $output
   local status=0
-  said=$("${@:2}" /src/scripts/install-deps.sh 2>&1) || status=$?
-  echo "$said"
+  output=$("${@:2}" /src/scripts/install-deps.sh 2>&1) || status=$?
+  echo "$output"
   [ "$status" -eq "$1" ]
 }
 
-# Not libclang, but a library that many machines have and that has nearly its name.
+# This common library has a similar name to libclang and must not be mistaken for it.
 touch "/usr/lib/$(uname -m)-linux-gnu/libclang-cpp.so.14"
-check 'without Rust it ends' install 1 env PATH=/usr/bin:/bin
-check 'without Rust it says where to get it' grep -q rustup <<< "$said"
-check 'without root and sudo it ends' install 1 setpriv --reuid=65534 --clear-groups
-check 'without root and sudo it says the command' grep -q 'apt-get install .*libclang-dev' <<< "$said"
-check 'it installs what is missing' install 0
-check 'it says what is missing' grep -q '^missing: a C compiler, a C++20 compiler, make, libclang' <<< "$said"
-check 'then nothing is missing' install 0
-check 'then it says nothing' [ -z "$said" ]
-check 'a libclang that does not load is missing' install 1 env LIBCLANG_PATH=/nowhere
-check 'it says why' grep -q 'LIBCLANG_PATH, /nowhere' <<< "$said"
+check 'fails without Rust' install 1 env PATH=/usr/bin:/bin
+check 'explains how to install Rust' grep -q rustup <<< "$output"
+check 'fails without root and sudo' install 1 setpriv --reuid=65534 --clear-groups
+check 'prints the install command without root and sudo' grep -q 'apt-get install .*libclang-dev' <<< "$output"
+check 'installs the missing packages' install 0
+check 'lists the missing packages' grep -q '^missing: a C compiler, a C++20 compiler, make, libclang' <<< "$output"
+check 'succeeds when nothing is missing' install 0
+check 'prints nothing when nothing is missing' [ -z "$output" ]
+check 'fails if libclang cannot be loaded' install 1 env LIBCLANG_PATH=/nowhere
+check 'names the invalid LIBCLANG_PATH' grep -q 'LIBCLANG_PATH, /nowhere' <<< "$output"
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

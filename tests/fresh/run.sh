@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# All that a new user does, on fresh machines: run.sh [RELEASE...] (default: bookworm trixie). Takes an hour; ports 8545 to 8548
-# must be free.
+# Runs a new user's steps on fresh Debian systems. It takes about an hour, and ports 8545 to 8548 must be free.
+#
+#     run.sh [RELEASE...]    (default: bookworm trixie)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 [ $# -gt 0 ] || set -- bookworm trixie

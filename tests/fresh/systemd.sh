@@ -1,12 +1,12 @@
-# Machines that run systemd in namespaces of their own; sourced by scripts that `scripts/in-debian.sh` runs.
-# They are switched off when the script ends.
+# Helpers that boot systemd machines in separate namespaces. Source this file from a script that runs under
+# `scripts/in-debian.sh`. The machines are powered off when that script exits.
 declare -A init=()
 mkdir -p /sys/fs/cgroup
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 groups=$(mktemp -d /sys/fs/cgroup/pervade-XXXXXX)
 trap 'for machine in "${!init[@]}"; do power_off "$machine"; done; rmdir "$groups"' EXIT
 
-# boot NAME ROOT. Control groups, devices and the network are its own, and the kernel's settings cannot be written.
+# boot NAME ROOT: boots a machine with its own control groups, devices and network. Kernel settings are read-only.
 boot() {
   local file=/run/$1
   rm -f "$file.pid"
@@ -25,14 +25,14 @@ boot() {
 
 become_init() {
   read -r outside _ < /proc/self/stat
-  # A root that is a mount, as systemd wants it.
+  # systemd requires the root directory to be a mount point.
   root=/mnt
   mount --bind "$1" $root
   mount -t proc proc $root/proc
   mount --bind $root/proc/sys $root/proc/sys
   mount -o remount,bind,ro $root/proc/sys
   mount -t tmpfs tmpfs $root/run
-  # A service sees the credentials that systemd mounts for it.
+  # Share this mount so that services can see the credentials that systemd mounts for them.
   mkdir $root/run/credentials
   mount -t tmpfs -o mode=755 tmpfs $root/run/credentials
   mount --make-shared $root/run/credentials
@@ -49,7 +49,7 @@ become_init() {
   exec chroot $root env -i container=other PATH="$PATH" /lib/systemd/systemd --unit=basic.target
 }
 
-# on NAME COMMAND...: runs it there, in /root.
+# on NAME COMMAND...: runs a command on the machine, in /root.
 on() {
   nsenter --target "${init[$1]}" --all --root --wd env --chdir=/root "${@:2}"
 }
@@ -57,7 +57,7 @@ on() {
 power_off() {
   kill -KILL "${init[$1]}" 2> /dev/null || true
   unset "init[$1]"
-  # Its services end a moment later.
+  # The services exit shortly after init, so retry removing their control groups.
   for _ in $(seq 100); do
     find "$groups/$1" -depth -type d -exec rmdir {} + 2> /dev/null || true
     [ -d "$groups/$1" ] || break

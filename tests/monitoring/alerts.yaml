@@ -1,9 +1,9 @@
-# Each alert of monitoring/alerts.yaml, at the fault that it is for: `promtool test rules tests/monitoring/alerts.yaml`.
-# A fault is a series; the other nodes of the network are well, and no other alert fires.
-rule_files: [../../monitoring/alerts.yaml]
+# Tests that each alert in deploy/monitoring/alerts.yaml fires for its fault: `promtool test rules tests/monitoring/alerts.yaml`.
+# Each test injects one fault as a time series, and checks that no other alert fires.
+rule_files: [../../deploy/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: a network that is well
+  - name: a healthy network
     interval: 1m
     input_series:
       - { series: 'up{job="pervade", instance="a"}', values: '1x60' }
@@ -14,11 +14,11 @@ tests:
       - { series: 'pervade_peers{job="pervade", instance="a"}', values: '1x60' }
       - { series: 'pervade_uptime_seconds{job="pervade", instance="a"}', values: '0+60x60' }
       - { series: 'pervade_consensus_stalled_seconds{job="pervade", instance="a"}', values: '0x60' }
-      # One came too late now and then, and one signature is always missing: three of four suffice.
-      - { series: 'pervade_consensus_missed_turns_total{job="pervade", instance="a"}', values: '1x30 2x30' }
+      # An occasional late proposal and one missing signature are normal, because three of four validators are a quorum.
+      - { series: 'pervade_consensus_missed_proposals_total{job="pervade", instance="a"}', values: '1x30 2x30' }
       - { series: 'pervade_consensus_missing_signatures{job="pervade", instance="a"}', values: '1x60' }
       - { series: 'pervade_consensus_missed_blocks_total{job="pervade", instance="a"}', values: '0+3x60' }
-      # Of a proposer whose clock was put right since.
+      # A stale value from a proposer whose clock has since been corrected.
       - { series: 'pervade_clock_skew_seconds{job="pervade", instance="a"}', values: '-0.9x60' }
       - { series: 'pervade_storage_unwritten_blocks{job="pervade", instance="a"}', values: '2 16 3 16 1 0x55' }
       - { series: 'pervade_disk_free_bytes{job="pervade", instance="a"}', values: '50x60' }
@@ -28,17 +28,17 @@ tests:
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 30m, exp_samples: [{ labels: '{}', value: 0 }] }
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 59m, exp_samples: [{ labels: '{}', value: 0 }] }
 
-  - name: two of four validators are gone
+  - name: two of four validators are offline
     interval: 1m
     input_series:
       - { series: 'pervade_consensus_stalled_seconds{job="pervade", instance="a"}', values: '0x5 10+60x15' }
     promql_expr_test:
-      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeNotDeciding", job="pervade"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeConsensusStalled", job="pervade"}', value: 1 }] }
 
-  - name: one of four validators is gone
+  - name: one of four validators is offline
     interval: 1m
     input_series:
-      - { series: 'pervade_consensus_missed_turns_total{job="pervade", instance="a"}', values: '0x5 0+1x15' }
+      - { series: 'pervade_consensus_missed_proposals_total{job="pervade", instance="a"}', values: '0x5 0+1x15' }
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{ labels: '{alertname="PervadeValidatorMissing", job="pervade"}', value: 1 }] }
 
@@ -47,7 +47,7 @@ tests:
     input_series:
       - { series: 'pervade_consensus_evidence_total{job="pervade", instance="a"}', values: '_x5 1x15' }
     promql_expr_test:
-      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="PervadeSignedTwice", job="pervade"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{ labels: '{alertname="PervadeDoubleSigning", job="pervade"}', value: 1 }] }
 
   - name: a node is killed
     interval: 1m
@@ -56,7 +56,7 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeDown", job="pervade", instance="a"}', value: 1 }] }
 
-  - name: a node ends again and again
+  - name: a node keeps restarting
     interval: 1m
     input_series:
       - { series: 'pervade_uptime_seconds{job="pervade", instance="a"}', values: '60 120 5 65 5 65 5 65 125' }
@@ -80,7 +80,7 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeNoPeers", job="pervade", instance="a"}', value: 1 }] }
 
-  - name: a validator is silent
+  - name: a validator does not sign
     interval: 1m
     input_series:
       - { series: 'pervade_blocks_total{job="pervade", instance="a"}', values: '0+30x20' }
@@ -95,7 +95,7 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeClockSkew", job="pervade", instance="a"}', value: 1 }] }
 
-  - name: a disk that does not keep up
+  - name: a slow disk
     interval: 1m
     input_series:
       - { series: 'pervade_storage_unwritten_blocks{job="pervade", instance="a"}', values: '3x3 16x17' }
@@ -110,7 +110,7 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{ labels: '{alertname="PervadeDiskFull", job="pervade", instance="a"}', value: 1 }] }
 
-  - name: a gateway without money
+  - name: an unfunded gateway
     interval: 1m
     input_series:
       - { series: 'pervade_gateway_unfunded{job="pervade", instance="a"}', values: '0x3 1x17' }

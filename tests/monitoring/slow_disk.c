@@ -1,4 +1,4 @@
-/* A disk whose syncs take 400 ms. Preloaded into a node. */
+/* Simulates a slow disk by delaying every sync by 400 ms. Load it into a node with LD_PRELOAD. */
 #define _GNU_SOURCE
 #include <sys/syscall.h>
 #include <unistd.h>

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Runs the walk-through of docs/operators.md on Debian hosts in namespaces. Needs root.
+# Runs the tutorial docs/tutorials/deploy-a-consortium.md on Debian hosts in namespaces. Requires root.
 #
-#   run.sh PERVADE [OLD]     the hosts begin with the binary OLD (default: PERVADE), and are upgraded to PERVADE
-#   run.sh --prepare         only downloads the hosts' system
+#     run.sh PERVADE [OLD]     Start the hosts with the binary OLD (default: PERVADE) and upgrade them to PERVADE.
+#     run.sh --prepare         Only download the hosts' operating system.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 if ! unshare --mount --pid --net --cgroup --fork sh -ec \
   'mount -t cgroup2 cgroup2 /mnt; test -w /mnt; ip link add type bridge; ip link add type veth' 2> /dev/null; then
-  echo 'skipped: namespaces cannot be made here'
+  echo 'skipped: cannot create namespaces on this machine'
   exit
 fi
 # The hosts' C library must not be older than the one that the binary was built with.
@@ -24,7 +24,7 @@ package() { # BINARY VERSION
 }
 package "${2:-$1}" 1
 package "$1" 2
-# The hosts' disks are in memory: removing six systems from a real one can take longer than the test.
+# Keep the hosts' disks in memory, because deleting six systems from a real disk can take longer than the test.
 mkdir "$work/disks"
 MOUNTS=$work:/packages TMPDIR=$work/disks unshare --mount sh -ec 'mount -t tmpfs tmpfs "$TMPDIR"; exec "$@"' sh \
   "$root/scripts/in-debian.sh" "$release" timeout 15m unshare --net /src/tests/operators/walk-through.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Started by run.sh. Boots the hosts that docs/operators.md asks for, runs the page's blocks `sh,hosts` unchanged, and
-# checks the network after each numbered step.
+# Boots the hosts that docs/tutorials/deploy-a-consortium.md requires, runs the tutorial's `sh,hosts` blocks unchanged,
+# and checks the network after each numbered step. run.sh starts this script.
 set -euo pipefail
 source /src/tests/fresh/systemd.sh
 declare -A address=([a]=192.0.2.1 [b]=192.0.2.2 [c]=192.0.2.3 [d]=192.0.2.4 [e]=192.0.2.5 [admin]=192.0.2.9)
@@ -16,7 +16,7 @@ fail() {
   exit 1
 }
 
-# What all hosts have in common: names, ssh keys, the packages, a network.
+# Sets up the host names, SSH keys, packages and network that all hosts share.
 prepare() {
   for host in "${!address[@]}"; do echo "${address[$host]} $host.example.org"; done >> /etc/hosts
   ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
@@ -25,7 +25,7 @@ prepare() {
   echo 'KexAlgorithms curve25519-sha256' > /root/.ssh/config
   cp /packages/pervade_1_*.deb /root/pervade.deb
   cp /packages/pervade_2_*.deb /root/pervade-new.deb
-  # Nobody else may take the lock of apt.
+  # Disable the timers so that they cannot take the apt lock.
   rm -rf /etc/systemd/system/timers.target.wants
   ip link add switch up type bridge
 }
@@ -41,7 +41,7 @@ new_host() {
   on "$1" sh -ec "ip address add ${address[$1]}/24 dev eth0; ip link set eth0 up; systemctl start systemd-user-sessions ssh"
 }
 
-# status HOST FILTER: fails if the node does not answer, or the filter gives false.
+# status HOST FILTER: applies a jq filter to the node status. Fails if the node does not respond or the result is false.
 status() {
   on "$1" pervade status --json 2> /dev/null | jq --exit-status --raw-output "$2"
 }
@@ -49,23 +49,24 @@ status() {
 await() {
   local end=$((SECONDS + 90))
   until status "$1" "$2" > /dev/null; do
-    [ "$SECONDS" -lt "$end" ] || fail "on $1 this does not hold: $2"
+    [ "$SECONDS" -lt "$end" ] || fail "timed out on $1 waiting for: $2"
     sleep 0.2
   done
 }
 
 run_block() {
   local hosts=${1%%$'\n'*} host
-  [[ $hosts = '# on '* ]] || fail "a block does not say where it runs: $1"
+  [[ $hosts = '# on '* ]] || fail "a code block has no '# on HOST' line: $1"
   for host in ${hosts#'# on '}; do
-    # People are slower than blocks: a voter's node has the votes before.
+    # Wait until this voter's node has the previous votes, as it would when people run the commands.
     [[ $1 != *'pervade governance'* ]] || await "$host" ".cluster.height > $head"
     on "$host" bash -euo pipefail -c "$1" > /tmp/output 2>&1 || fail "on $host"$'\n'"$1$(< /tmp/output)"
     [[ $1 != *'pervade governance'* ]] || head=$(($(status "$host" .number)))
   done
 }
 
-# These are the validators, and each signs. A certificate may leave out the slowest, but not while `a` is frozen.
+# Checks that exactly these hosts are validators and that all of them sign. A certificate may omit the slowest
+# validator, so `a` is frozen to make every other signature necessary.
 all_sign() {
   for host; do await "$host" ".validators == $# and .cluster.role == \"validator\" and .proposals == []"; done
   on a systemctl kill --signal STOP pervade
@@ -88,23 +89,23 @@ check_step() {
       ;;
     3.*)
       all_sign a b c d e
-      [ "$(key_of_b)" != "$old_key" ] || fail 'b has its old key'
+      [ "$(key_of_b)" != "$old_key" ] || fail 'b still has its old key'
       ;;
     4.*)
       all_sign a b c d e
-      on c journalctl --unit pervade --grep 'signs nothing up to this height' > /dev/null || fail 'c has not kept silent'
+      on c journalctl --unit pervade --grep 'signing is disabled through this height' > /dev/null || fail 'c did not disable signing'
       ;;
     5.*)
       all_sign a b c d e
       for host in a b c d e; do
-        [ "$(on "$host" dpkg-query --show pervade)" = $'pervade\t2' ] || fail "$host has the old package"
+        [ "$(on "$host" dpkg-query --show pervade)" = $'pervade\t2' ] || fail "$host still has the old package"
         on "$host" sh -c 'test "/proc/$(systemctl show --value --property MainPID pervade)/exe" -ef /usr/bin/pervade' ||
-          fail "$host runs the old program"
+          fail "$host still runs the old binary"
         on "$host" pervade verify --rpc http://127.0.0.1:8545 --from-genesis /etc/pervade/genesis.json > /dev/null ||
-          fail "the chain of $host is not proved"
+          fail "failed to verify the chain of $host"
       done
       ;;
-    *) fail 'nothing checks this step' ;;
+    *) fail 'this step has no check' ;;
   esac
   echo "ok      $step, after $SECONDS s"
   passed=$((passed + 1))
@@ -113,7 +114,7 @@ check_step() {
 prepare
 for host in "${!address[@]}"; do new_host "$host"; done
 echo "the hosts are up after $SECONDS s"
-sed -n '/^## Walk-through/,/^## /p' /src/docs/operators.md > /tmp/page
+sed -n '/^## Steps/,/^## /p' /src/docs/tutorials/deploy-a-consortium.md > /tmp/page
 while IFS= read -r -u 3 line; do
   case $line in
     '### '*)
@@ -125,7 +126,7 @@ while IFS= read -r -u 3 line; do
       while IFS= read -r -u 3 line && [ "$line" != '```' ]; do block+=$line$'\n'; done
       run_block "$block"
       ;;
-    '```'*) fail "a block that is not run: $line" ;;
+    '```'*) fail "unexpected code block that would not be executed: $line" ;;
     '<!-- fault: c loses its disk -->')
       power_off c
       rm -rf /hosts/c
@@ -134,5 +135,5 @@ while IFS= read -r -u 3 line; do
   esac
 done 3< /tmp/page
 check_step
-[ "$passed" -eq "$steps" ] || fail "the page has $passed steps, not $steps"
+[ "$passed" -eq "$steps" ] || fail "the tutorial has $passed steps, expected $steps"
 echo "$passed passed, 0 failed"

@@ -1,19 +1,19 @@
 /*
- * Records what a process does to the files under one folder, so that a harness can later put the folder into a state
- * that a power loss could have left. Preloaded into the node; changes nothing that the node sees.
+ * Records the file operations of a process under one directory, so that the test harness can later put the directory into
+ * a state that a power loss could have left. The library is preloaded into the node and is transparent to it.
  *
- *   PERVADE_POWERLOSS_ROOT    folder to watch (absolute, no link in it)
- *   PERVADE_POWERLOSS_SIDE    folder beside it, on the same file system: `events` is appended to, and files that are
- *                             unlinked or replaced stay there under their inode number
- *   PERVADE_POWERLOSS_IGNORE  pattern (fnmatch) of paths relative to the root whose syncs are not recorded: as if the
- *                             node had not asked for them
+ *   PERVADE_POWERLOSS_ROOT    The directory to watch. The path must be absolute and free of symbolic links.
+ *   PERVADE_POWERLOSS_SIDE    A second directory on the same file system. Records are appended to its `events` file,
+ *                             and unlinked or replaced files are preserved in it under their inode number.
+ *   PERVADE_POWERLOSS_IGNORE  An fnmatch pattern of paths relative to the root. Syncs of matching files are not
+ *                             recorded, as if the node had not requested them.
  *
- * A change is recorded before it is done, both under one lock, with the bytes that it overwrites. A sync is recorded when
- * it begins and when it has ended: it covers the changes that stand before its beginning. Writes through a shared mapping
- * are not seen; asking for such a mapping is recorded as unsupported and fails the test.
+ * Each change is recorded, with the bytes that it overwrites, before it is applied. One lock covers both steps. A sync is
+ * recorded when it starts and when it completes, and covers the changes recorded before its start. Writes through a shared
+ * memory mapping cannot be observed, so creating such a mapping is recorded as unsupported and fails the test.
  *
- * A record: magic u32, kind u32, inode u64, offset u64, length u64, size u64, bytes of a u32, bytes of b u32, a, b;
- * in the byte order of the machine.
+ * Record layout, in native byte order:
+ *   magic u32, kind u32, inode u64, offset u64, length u64, size u64, length of a u32, length of b u32, a, b
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -42,9 +42,9 @@ struct record {
 
 #define MAGIC 0x50574c53u
 #define PATH_BYTES 4096
-/* Files opened in one run: data directories of tests have some hundreds. Power of two. */
+/* The maximum number of files opened in one run. Tests open a few hundred. Must be a power of two. */
 #define FILES_MAX (1u << 16)
-/* Longest overwrite whose old bytes are kept. */
+/* The maximum number of overwritten bytes that one record can preserve. */
 #define OLD_BYTES_MAX (8u << 20)
 
 static char root[PATH_BYTES], side[PATH_BYTES], ignored[PATH_BYTES];
@@ -56,12 +56,12 @@ static uint64_t syncs;
 static char old_bytes[OLD_BYTES_MAX];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void stop(const char *what) {
+static void die(const char *what) {
     fprintf(stderr, "power-loss shim: %s: %s\n", what, strerror(errno));
     _exit(99);
 }
 
-__attribute__((constructor)) static void begin(void) {
+__attribute__((constructor)) static void init(void) {
     const char *r = getenv("PERVADE_POWERLOSS_ROOT"), *s = getenv("PERVADE_POWERLOSS_SIDE"), *i = getenv("PERVADE_POWERLOSS_IGNORE");
     struct stat status;
     char name[PATH_BYTES + 16];
@@ -71,7 +71,7 @@ __attribute__((constructor)) static void begin(void) {
     snprintf(ignored, sizeof ignored, "%s", i ? i : "");
     snprintf(name, sizeof name, "%s/events", side);
     events = syscall(SYS_openat, AT_FDCWD, name, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-    if (events < 0 || fstat(events, &status) != 0) stop(name);
+    if (events < 0 || fstat(events, &status) != 0) die(name);
     device = status.st_dev;
     root_bytes = strlen(root);
 }
@@ -80,7 +80,7 @@ static void record(uint32_t kind, uint64_t inode, uint64_t offset, uint64_t leng
     struct record head = {MAGIC, kind, inode, offset, length, size, a_bytes, b ? strlen(b) : 0};
     struct iovec parts[3] = {{&head, sizeof head}, {(void *)a, a_bytes}, {(void *)b, head.b_bytes}};
     size_t bytes = sizeof head + a_bytes + head.b_bytes;
-    if (syscall(SYS_writev, events, parts, 3) != (long)bytes) stop("events");
+    if (syscall(SYS_writev, events, parts, 3) != (long)bytes) die("events");
 }
 
 static void record_path(uint32_t kind, uint64_t inode, const char *a, const char *b) {
@@ -97,7 +97,7 @@ static void remember(uint64_t inode) {
         }
     }
     errno = ENFILE;
-    stop("too many files");
+    die("too many files");
 }
 
 static int remembered(uint64_t inode) {
@@ -107,13 +107,13 @@ static int remembered(uint64_t inode) {
     return 0;
 }
 
-/* The regular file behind a descriptor, if it is one of ours. Call with the lock held. */
-static int ours(int fd, struct stat *status) {
+/* Stats a descriptor and returns whether it refers to a watched regular file. The caller must hold the lock. */
+static int is_watched(int fd, struct stat *status) {
     return events >= 0 && fstat(fd, status) == 0 && S_ISREG(status->st_mode) && status->st_dev == device && remembered(status->st_ino);
 }
 
-/* Absolute path of (folder, name) if it is the root or below it. */
-static int below(int folder, const char *name, char *path) {
+/* Resolves (dir, name) to an absolute path and returns whether that path is the root or inside it. */
+static int under_root(int dir, const char *name, char *path) {
     char whole[2 * PATH_BYTES];
     size_t from = 0, to = 0;
     if (events < 0 || !name) return 0;
@@ -122,13 +122,13 @@ static int below(int folder, const char *name, char *path) {
     } else {
         char link[64], base[PATH_BYTES];
         ssize_t bytes;
-        snprintf(link, sizeof link, folder == AT_FDCWD ? "/proc/self/cwd" : "/proc/self/fd/%d", folder);
+        snprintf(link, sizeof link, dir == AT_FDCWD ? "/proc/self/cwd" : "/proc/self/fd/%d", dir);
         bytes = readlink(link, base, sizeof base - 1);
         if (bytes < 0) return 0;
         base[bytes] = 0;
         snprintf(whole, sizeof whole, "%s/%s", base, name);
     }
-    /* `//` and `/./` mean `/`; the node uses no `..`. */
+    /* Normalize `//` and `/./` to `/`. The node does not use `..`. */
     for (; whole[from] && to < PATH_BYTES - 1; from++) {
         if (whole[from] == '/' && whole[from + 1] == '/') continue;
         if (whole[from] == '/' && whole[from + 1] == '.' && whole[from + 2] == '/') {
@@ -142,13 +142,13 @@ static int below(int folder, const char *name, char *path) {
     return strncmp(path, root, root_bytes) == 0 && (path[root_bytes] == '/' || path[root_bytes] == 0);
 }
 
-/* Keeps the file that is about to lose this name. Returns its inode, 0 if there is none. */
-static uint64_t keep(const char *path) {
+/* Hard-links a file into the side directory before it loses this name. Returns its inode, or 0 if there is no such file. */
+static uint64_t preserve(const char *path) {
     struct stat status;
     char name[PATH_BYTES + 32];
     if (syscall(SYS_newfstatat, AT_FDCWD, path, &status, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(status.st_mode)) return 0;
     snprintf(name, sizeof name, "%s/%llu", side, (unsigned long long)status.st_ino);
-    if (syscall(SYS_linkat, AT_FDCWD, path, AT_FDCWD, name, 0) != 0 && errno != EEXIST) stop(name);
+    if (syscall(SYS_linkat, AT_FDCWD, path, AT_FDCWD, name, 0) != 0 && errno != EEXIST) die(name);
     return status.st_ino;
 }
 
@@ -158,16 +158,16 @@ static void will_write(int fd, const struct stat *status, uint64_t offset, uint6
     if (length == 0) return;
     if (offset < size) overlap = size - offset < length ? size - offset : length;
     if (overlap > OLD_BYTES_MAX) {
-        record_path(UNSUPPORTED, status->st_ino, "an overwrite that is too long", NULL);
+        record_path(UNSUPPORTED, status->st_ino, "overwrite exceeds OLD_BYTES_MAX", NULL);
         return;
     }
     if (overlap) {
-        /* The descriptor may be for writing only. */
+        /* The descriptor may be write-only. */
         char name[64];
         int reader;
         snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
         reader = syscall(SYS_openat, AT_FDCWD, name, O_RDONLY | O_CLOEXEC, 0);
-        if (reader < 0 || syscall(SYS_pread64, reader, old_bytes, overlap, offset) != (long)overlap) stop("old bytes");
+        if (reader < 0 || syscall(SYS_pread64, reader, old_bytes, overlap, offset) != (long)overlap) die("old bytes");
         syscall(SYS_close, reader);
     }
     record(WRITE, status->st_ino, offset, length, size, old_bytes, overlap, NULL);
@@ -177,12 +177,12 @@ static void will_resize(const char *name, const struct stat *status, uint64_t si
     uint64_t before = status->st_size, cut = before > size ? before - size : 0;
     if (before == size) return;
     if (cut > OLD_BYTES_MAX) {
-        record_path(UNSUPPORTED, status->st_ino, "a truncation that is too long", NULL);
+        record_path(UNSUPPORTED, status->st_ino, "truncation exceeds OLD_BYTES_MAX", NULL);
         return;
     }
     if (cut) {
         int reader = syscall(SYS_openat, AT_FDCWD, name, O_RDONLY | O_CLOEXEC, 0);
-        if (reader < 0 || syscall(SYS_pread64, reader, old_bytes, cut, size) != (long)cut) stop("cut bytes");
+        if (reader < 0 || syscall(SYS_pread64, reader, old_bytes, cut, size) != (long)cut) die("cut bytes");
         syscall(SYS_close, reader);
     }
     record(RESIZE, status->st_ino, before, size, before, old_bytes, cut, NULL);
@@ -198,15 +198,15 @@ static uint64_t position(int fd, const struct stat *status) {
 
 /* ---- opening ---- */
 
-static int open_at(int folder, const char *name, int flags, mode_t mode) {
+static int open_at(int dir, const char *name, int flags, mode_t mode) {
     char path[PATH_BYTES];
     struct stat status;
     int fd, existed, saved;
-    if (!below(folder, name, path) || (flags & (O_PATH | O_DIRECTORY))) return syscall(SYS_openat, folder, name, flags, mode);
+    if (!under_root(dir, name, path) || (flags & (O_PATH | O_DIRECTORY))) return syscall(SYS_openat, dir, name, flags, mode);
     pthread_mutex_lock(&lock);
     existed = syscall(SYS_newfstatat, AT_FDCWD, path, &status, 0) == 0;
     if (existed && (flags & O_TRUNC) && !(flags & O_EXCL) && S_ISREG(status.st_mode)) will_resize(path, &status, 0);
-    fd = syscall(SYS_openat, folder, name, flags, mode);
+    fd = syscall(SYS_openat, dir, name, flags, mode);
     saved = errno;
     if (fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) {
         remember(status.st_ino);
@@ -228,8 +228,8 @@ static int open_at(int folder, const char *name, int flags, mode_t mode) {
 
 int open(const char *name, int flags, ...) { MODE_OF(flags) return open_at(AT_FDCWD, name, flags, mode); }
 int open64(const char *name, int flags, ...) { MODE_OF(flags) return open_at(AT_FDCWD, name, flags | O_LARGEFILE, mode); }
-int openat(int folder, const char *name, int flags, ...) { MODE_OF(flags) return open_at(folder, name, flags, mode); }
-int openat64(int folder, const char *name, int flags, ...) { MODE_OF(flags) return open_at(folder, name, flags | O_LARGEFILE, mode); }
+int openat(int dir, const char *name, int flags, ...) { MODE_OF(flags) return open_at(dir, name, flags, mode); }
+int openat64(int dir, const char *name, int flags, ...) { MODE_OF(flags) return open_at(dir, name, flags | O_LARGEFILE, mode); }
 int creat(const char *name, mode_t mode) { return open_at(AT_FDCWD, name, O_CREAT | O_WRONLY | O_TRUNC, mode); }
 int creat64(const char *name, mode_t mode) { return open_at(AT_FDCWD, name, O_CREAT | O_WRONLY | O_TRUNC, mode); }
 
@@ -237,15 +237,15 @@ int creat64(const char *name, mode_t mode) { return open_at(AT_FDCWD, name, O_CR
 
 #define CHANGE(call, offset_of, length_of) \
     struct stat status; \
-    long done; \
+    long result; \
     int saved; \
     pthread_mutex_lock(&lock); \
-    if (ours(fd, &status)) will_write(fd, &status, offset_of, length_of); \
-    done = call; \
+    if (is_watched(fd, &status)) will_write(fd, &status, offset_of, length_of); \
+    result = call; \
     saved = errno; \
     pthread_mutex_unlock(&lock); \
     errno = saved; \
-    return done
+    return result
 
 static uint64_t total(const struct iovec *parts, int count) {
     uint64_t bytes = 0;
@@ -279,31 +279,31 @@ ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset) { re
 int ftruncate64(int fd, off64_t size) {
     struct stat status;
     char name[64];
-    int done, saved;
+    int result, saved;
     pthread_mutex_lock(&lock);
     snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    if (ours(fd, &status)) will_resize(name, &status, size);
-    done = syscall(SYS_ftruncate, fd, size);
+    if (is_watched(fd, &status)) will_resize(name, &status, size);
+    result = syscall(SYS_ftruncate, fd, size);
     saved = errno;
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
 int ftruncate(int fd, off_t size) { return ftruncate64(fd, size); }
 
 int fallocate64(int fd, int mode, off64_t offset, off64_t length) {
     struct stat status;
-    int done, saved;
+    int result, saved;
     pthread_mutex_lock(&lock);
-    if (ours(fd, &status)) {
+    if (is_watched(fd, &status)) {
         if (mode == 0 && offset + length > status.st_size) record(RESIZE, status.st_ino, status.st_size, offset + length, status.st_size, NULL, 0, NULL);
         if (mode & ~FALLOC_FL_KEEP_SIZE) record_path(UNSUPPORTED, status.st_ino, "fallocate that changes bytes", NULL);
     }
-    done = syscall(SYS_fallocate, fd, mode, offset, length);
+    result = syscall(SYS_fallocate, fd, mode, offset, length);
     saved = errno;
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
 int fallocate(int fd, int mode, off_t offset, off_t length) { return fallocate64(fd, mode, offset, length); }
 int posix_fallocate64(int fd, off64_t offset, off64_t length) { return fallocate64(fd, 0, offset, length) == 0 ? 0 : errno; }
@@ -312,11 +312,11 @@ int posix_fallocate(int fd, off_t offset, off_t length) { return posix_fallocate
 /* Callers fall back to read and write. */
 ssize_t copy_file_range(int in, off64_t *in_offset, int out, off64_t *out_offset, size_t length, unsigned flags) {
     struct stat status;
-    int mine;
+    int watched;
     pthread_mutex_lock(&lock);
-    mine = ours(out, &status);
+    watched = is_watched(out, &status);
     pthread_mutex_unlock(&lock);
-    if (mine) {
+    if (watched) {
         errno = ENOSYS;
         return -1;
     }
@@ -324,11 +324,11 @@ ssize_t copy_file_range(int in, off64_t *in_offset, int out, off64_t *out_offset
 }
 ssize_t sendfile64(int out, int in, off64_t *offset, size_t count) {
     struct stat status;
-    int mine;
+    int watched;
     pthread_mutex_lock(&lock);
-    mine = ours(out, &status);
+    watched = is_watched(out, &status);
     pthread_mutex_unlock(&lock);
-    if (mine) {
+    if (watched) {
         errno = EINVAL;
         return -1;
     }
@@ -337,11 +337,11 @@ ssize_t sendfile64(int out, int in, off64_t *offset, size_t count) {
 ssize_t sendfile(int out, int in, off_t *offset, size_t count) { return sendfile64(out, in, offset, count); }
 
 void *mmap64(void *at, size_t length, int protection, int flags, int fd, off64_t offset) {
-    /* The allocator maps memory before this library is set up: no lock unless it is a writable view of a file. */
+    /* The allocator maps memory before this library is initialized, so lock only for writable file mappings. */
     if (fd >= 0 && (flags & MAP_SHARED) && (protection & PROT_WRITE)) {
         struct stat status;
         pthread_mutex_lock(&lock);
-        if (ours(fd, &status)) record_path(UNSUPPORTED, status.st_ino, "a writable shared mapping", NULL);
+        if (is_watched(fd, &status)) record_path(UNSUPPORTED, status.st_ino, "a writable shared mapping", NULL);
         pthread_mutex_unlock(&lock);
     }
     return (void *)syscall(SYS_mmap, at, length, protection, flags, fd, offset);
@@ -367,113 +367,113 @@ static int sync_fd(int fd, long number) {
     struct stat status;
     char path[PATH_BYTES];
     uint64_t token = 0;
-    int done, saved, folder = 0;
+    int result, saved, dir = 0;
     pthread_mutex_lock(&lock);
     if (events >= 0 && fstat(fd, &status) == 0) {
-        folder = S_ISDIR(status.st_mode);
-        if ((folder || ours(fd, &status)) && !is_ignored(fd, path)) {
+        dir = S_ISDIR(status.st_mode);
+        if ((dir || is_watched(fd, &status)) && !is_ignored(fd, path)) {
             token = ++syncs;
-            record(folder ? DIR_SYNC_BEGIN : SYNC_BEGIN, status.st_ino, token, 0, 0, path, strlen(path), NULL);
+            record(dir ? DIR_SYNC_BEGIN : SYNC_BEGIN, status.st_ino, token, 0, 0, path, strlen(path), NULL);
         }
     }
     pthread_mutex_unlock(&lock);
-    done = syscall(number, fd);
+    result = syscall(number, fd);
     saved = errno;
-    if (token && done == 0) {
+    if (token && result == 0) {
         pthread_mutex_lock(&lock);
-        record(folder ? DIR_SYNC_END : SYNC_END, status.st_ino, token, 0, 0, NULL, 0, NULL);
+        record(dir ? DIR_SYNC_END : SYNC_END, status.st_ino, token, 0, 0, NULL, 0, NULL);
         pthread_mutex_unlock(&lock);
     }
     errno = saved;
-    return done;
+    return result;
 }
 
 int fsync(int fd) { return sync_fd(fd, SYS_fsync); }
 int fdatasync(int fd) { return sync_fd(fd, SYS_fdatasync); }
 
-/* ---- names ---- */
+/* ---- directory entries ---- */
 
-int renameat2(int from_folder, const char *from, int to_folder, const char *to, unsigned flags) {
+int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsigned flags) {
     char a[PATH_BYTES], b[PATH_BYTES];
-    int a_ours = below(from_folder, from, a), b_ours = below(to_folder, to, b), done, saved;
+    int a_watched = under_root(from_dir, from, a), b_watched = under_root(to_dir, to, b), result, saved;
     struct stat status;
-    if (!a_ours && !b_ours) return syscall(SYS_renameat2, from_folder, from, to_folder, to, flags);
+    if (!a_watched && !b_watched) return syscall(SYS_renameat2, from_dir, from, to_dir, to, flags);
     pthread_mutex_lock(&lock);
     if (syscall(SYS_newfstatat, AT_FDCWD, a, &status, 0) == 0) {
-        keep(b);
-        if (!a_ours || !b_ours || flags || !S_ISREG(status.st_mode)) record_path(UNSUPPORTED, status.st_ino, "this kind of rename", NULL);
+        preserve(b);
+        if (!a_watched || !b_watched || flags || !S_ISREG(status.st_mode)) record_path(UNSUPPORTED, status.st_ino, "this kind of rename", NULL);
         record_path(RENAME, status.st_ino, a, b);
     }
-    done = syscall(SYS_renameat2, from_folder, from, to_folder, to, flags);
+    result = syscall(SYS_renameat2, from_dir, from, to_dir, to, flags);
     saved = errno;
-    if (done != 0) record_path(UNSUPPORTED, 0, "a failed rename", NULL);
+    if (result != 0) record_path(UNSUPPORTED, 0, "a failed rename", NULL);
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
-int renameat(int from_folder, const char *from, int to_folder, const char *to) { return renameat2(from_folder, from, to_folder, to, 0); }
+int renameat(int from_dir, const char *from, int to_dir, const char *to) { return renameat2(from_dir, from, to_dir, to, 0); }
 int rename(const char *from, const char *to) { return renameat2(AT_FDCWD, from, AT_FDCWD, to, 0); }
 
-int unlinkat(int folder, const char *name, int flags) {
+int unlinkat(int dir, const char *name, int flags) {
     char path[PATH_BYTES];
-    int done, saved;
+    int result, saved;
     struct stat status;
-    if (!below(folder, name, path)) return syscall(SYS_unlinkat, folder, name, flags);
+    if (!under_root(dir, name, path)) return syscall(SYS_unlinkat, dir, name, flags);
     pthread_mutex_lock(&lock);
     if (flags & AT_REMOVEDIR) {
-        done = syscall(SYS_unlinkat, folder, name, flags);
+        result = syscall(SYS_unlinkat, dir, name, flags);
         saved = errno;
-        if (done == 0) record_path(RMDIR, 0, path, NULL);
+        if (result == 0) record_path(RMDIR, 0, path, NULL);
     } else {
         if (syscall(SYS_newfstatat, AT_FDCWD, path, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode))
-            record_path(UNLINK, keep(path), path, NULL);
-        done = syscall(SYS_unlinkat, folder, name, flags);
+            record_path(UNLINK, preserve(path), path, NULL);
+        result = syscall(SYS_unlinkat, dir, name, flags);
         saved = errno;
     }
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
 int unlink(const char *name) { return unlinkat(AT_FDCWD, name, 0); }
 int rmdir(const char *name) { return unlinkat(AT_FDCWD, name, AT_REMOVEDIR); }
 int remove(const char *name) {
-    int done = unlink(name);
-    return done != 0 && errno == EISDIR ? rmdir(name) : done;
+    int result = unlink(name);
+    return result != 0 && errno == EISDIR ? rmdir(name) : result;
 }
 
-int mkdirat(int folder, const char *name, mode_t mode) {
+int mkdirat(int dir, const char *name, mode_t mode) {
     char path[PATH_BYTES];
-    int done, saved;
-    if (!below(folder, name, path)) return syscall(SYS_mkdirat, folder, name, mode);
+    int result, saved;
+    if (!under_root(dir, name, path)) return syscall(SYS_mkdirat, dir, name, mode);
     pthread_mutex_lock(&lock);
-    done = syscall(SYS_mkdirat, folder, name, mode);
+    result = syscall(SYS_mkdirat, dir, name, mode);
     saved = errno;
-    if (done == 0) record_path(MKDIR, 0, path, NULL);
+    if (result == 0) record_path(MKDIR, 0, path, NULL);
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
 int mkdir(const char *name, mode_t mode) { return mkdirat(AT_FDCWD, name, mode); }
 
-int linkat(int from_folder, const char *from, int to_folder, const char *to, int flags) {
+int linkat(int from_dir, const char *from, int to_dir, const char *to, int flags) {
     char a[PATH_BYTES], b[PATH_BYTES];
     struct stat status;
-    int done, saved;
-    if (!below(to_folder, to, b)) return syscall(SYS_linkat, from_folder, from, to_folder, to, flags);
+    int result, saved;
+    if (!under_root(to_dir, to, b)) return syscall(SYS_linkat, from_dir, from, to_dir, to, flags);
     pthread_mutex_lock(&lock);
-    done = syscall(SYS_linkat, from_folder, from, to_folder, to, flags);
+    result = syscall(SYS_linkat, from_dir, from, to_dir, to, flags);
     saved = errno;
-    if (done == 0 && below(from_folder, from, a) && syscall(SYS_newfstatat, AT_FDCWD, b, &status, 0) == 0) record_path(LINK, status.st_ino, a, b);
+    if (result == 0 && under_root(from_dir, from, a) && syscall(SYS_newfstatat, AT_FDCWD, b, &status, 0) == 0) record_path(LINK, status.st_ino, a, b);
     pthread_mutex_unlock(&lock);
     errno = saved;
-    return done;
+    return result;
 }
 int link(const char *from, const char *to) { return linkat(AT_FDCWD, from, AT_FDCWD, to, 0); }
 
 FILE *fopen64(const char *name, const char *mode) {
     REAL(FILE *, "fopen64", const char *, const char *);
     char path[PATH_BYTES];
-    if (mode[0] != 'r' && below(AT_FDCWD, name, path)) {
+    if (mode[0] != 'r' && under_root(AT_FDCWD, name, path)) {
         pthread_mutex_lock(&lock);
         record_path(UNSUPPORTED, 0, "a buffered stream", path);
         pthread_mutex_unlock(&lock);

@@ -1,33 +1,34 @@
-//! What needs more than one crate, or a whole node: conformance, load, crashes, power loss, abuse, foreign clients.
+//! Integration tests, conformance runners and benchmarks that need several crates or a whole node.
 //!
-//! ```text
-//!   tests/*.rs, src/bin/*.rs ──► harness (start, ask, kill a node) ──JSON-RPC──► the binary `pervade`
-//!                            ──► cluster   (four validators, killed and wiped)
-//!                            ──► crash     (acknowledged is never missing)
-//!                            ──► gateway   (contracts that reach things, while what is between them fails)
-//!   bin/demo.rs              ──► demo      (the same told to people, with the page)
-//!                            ──► powerloss (what a disk may forget)   ◄── shim.c, preloaded into the node
-//!   bin/sim.rs, tests/sim.rs ──► sim    (clusters in one thread, with everything that can go wrong)
-//!   bin/bench.rs             ──► components, load, gas (what parts, whole nodes and precompiles take)
-//!                            ──► page      (a network with many things, for what looks at it in a browser)
-//!   bin/ef-tests.rs          ──► ef        (Ethereum's tests, in process)
-//!   bin/iot-tests.rs         ──► iot       (others' tests of signatures, tokens and content, in process)
-//!   tests/journey            ──► journey   (what devices and contracts mean: one form, traced; in process)
-//! ```
+//! | Module | Purpose |
+//! |---|---|
+//! | [`harness`] | Starts, queries and kills `pervade` processes. |
+//! | [`cluster`] | Runs networks of validators under crashes, partitions and attacks. |
+//! | [`crash`] | Checks that acknowledged transactions survive a crash. |
+//! | [`powerloss`] | Simulates lost disk writes, with a shim that is preloaded into the node. |
+//! | [`gateway`] | Runs contracts against devices while gateways, brokers and links fail. |
+//! | [`journey`] | Tests mappings, triggers and asset histories in process. |
+//! | [`sim`] | Simulates consensus deterministically in one thread. |
+//! | [`ef`] | Runs the Ethereum conformance tests in process. |
+//! | [`iot`] | Runs third-party test vectors for signatures, tokens and data formats in process. |
+//! | [`components`], [`load`], [`gas`], [`explorer`] | Benchmark components, whole nodes, precompiles and the explorer. |
 //!
-//! The others drive the binary from outside, as an operator or a wallet would. They take it from `PERVADE_BIN`, or from
-//! the target folder they were built into; `make test` builds it first. Nothing in this crate is part of the node.
+//! The tests in `tests/` and the programs in `src/bin/` use these modules. The demo in `examples/demo` reuses the
+//! process harness and the simulated devices.
+//!
+//! Modules that do not run in process drive the `pervade` binary from outside, as an operator or a wallet would. They
+//! use `PERVADE_BIN` if it is set, or else the binary in the target directory, which `make test` builds first. Nothing
+//! in this crate is part of the node.
 pub mod cluster;
 pub mod components;
 pub mod crash;
-pub mod demo;
 pub mod ef;
+pub mod explorer;
 pub mod gas;
 pub mod gateway;
 pub mod harness;
 pub mod iot;
 pub mod journey;
 pub mod load;
-pub mod page;
 pub mod powerloss;
 pub mod sim;

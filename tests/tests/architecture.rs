@@ -1,23 +1,25 @@
-//! The crates depend in one direction:
+//! Checks that the crates are layered. Each arrow points to a dependency:
 //!
 //! ```text
 //! contracts, light <- chainspec <- storage <-+
-//! semantics, evidence <- precompiles <-------+- evm-ext <- txpool <- rpc <- node <- tests
-//! contracts, semantics, evidence <- gateway <-----------------------------+
+//! semantics, attestation <- precompiles <----+- evm-ext <- txpool <- rpc <- node <- cli <- tests <- demo
+//! contracts, semantics, attestation <- gateway <--------------------------+
+//! light <- rpc-types <- client <- gateway, cli, examples                  |
 //! chainspec, light <- p2p, consensus <------------------------------------+
 //! ```
 use serde_json::Value;
 use std::{collections::BTreeMap, process::Command};
 
-/// From the bottom up: a crate may depend on those before it.
-const LAYERS: [&str; 16] = [
+/// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
+const LAYERS: [&str; 20] = [
     "pervade-contracts",
     "pervade-light",
+    "pervade-rpc-types",
     "pervade-client",
     "pervade-chainspec",
     "pervade-storage",
     "pervade-semantics",
-    "pervade-evidence",
+    "pervade-attestation",
     "pervade-precompiles",
     "pervade-evm-ext",
     "pervade-txpool",
@@ -26,26 +28,41 @@ const LAYERS: [&str; 16] = [
     "pervade-gateway",
     "pervade-rpc",
     "pervade-node",
+    "pervade-cli",
+    "pervade-examples",
     "pervade-tests",
+    "pervade-demo",
 ];
 
-/// Crates that may know no more than these: they are pure, or must work without a node.
-const NARROW: [(&str, &[&str]); 9] = [
+/// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
+const STANDALONE: [(&str, &[&str]); 10] = [
     ("pervade-contracts", &[]),
     ("pervade-light", &[]),
-    ("pervade-client", &["pervade-contracts", "pervade-light"]),
-    ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-evidence", "pervade-semantics"]),
-    ("pervade-gateway", &["pervade-chainspec", "pervade-contracts", "pervade-evidence", "pervade-semantics"]),
+    ("pervade-rpc-types", &["pervade-light"]),
+    ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),
+    ("pervade-precompiles", &["pervade-chainspec", "pervade-contracts", "pervade-attestation", "pervade-semantics"]),
+    (
+        "pervade-gateway",
+        &[
+            "pervade-chainspec",
+            "pervade-client",
+            "pervade-rpc-types",
+            "pervade-contracts",
+            "pervade-attestation",
+            "pervade-semantics",
+        ],
+    ),
     ("pervade-semantics", &[]),
-    ("pervade-evidence", &[]),
+    ("pervade-attestation", &[]),
     ("pervade-p2p", &["pervade-chainspec"]),
     ("pervade-consensus", &["pervade-chainspec", "pervade-light"]),
 ];
 
-/// Crates that speak the protocol without a machine or a disk.
-const LIGHT: [&str; 8] = [
+/// The crates that must not link the EVM or the database.
+const PROTOCOL_CRATES: [&str; 9] = [
     "pervade-contracts",
     "pervade-light",
+    "pervade-rpc-types",
     "pervade-client",
     "pervade-chainspec",
     "pervade-precompiles",
@@ -53,10 +70,12 @@ const LIGHT: [&str; 8] = [
     "pervade-consensus",
     "pervade-gateway",
 ];
-/// What they do without.
-const HEAVY: [&str; 2] = ["revm", "rocksdb"];
+/// The EVM and database libraries.
+const HEAVY_LIBRARIES: [&str; 2] = ["revm", "rocksdb"];
 
-/// Crates of the workspace, each with those it depends on, development and build dependencies included.
+/// Returns each workspace crate with its normal and build dependencies in the workspace.
+///
+/// Dev-dependencies are exempt from layering, because an integration test may run its crate through a higher layer.
 fn dependencies() -> BTreeMap<String, Vec<String>> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version", "1", "--no-deps", "--offline", "--manifest-path"])
@@ -70,18 +89,19 @@ fn dependencies() -> BTreeMap<String, Vec<String>> {
     packages
         .map(|package| {
             let dependencies = package["dependencies"].as_array().expect("dependencies");
-            (name(package), dependencies.iter().map(name).filter(|name| name.starts_with("pervade-")).collect())
+            let dependencies = dependencies.iter().filter(|dependency| dependency["kind"] != "dev");
+            (name(package), dependencies.map(name).filter(|name| name.starts_with("pervade-")).collect())
         })
         .collect()
 }
 
 fn layer(name: &str) -> usize {
     let found = LAYERS.iter().position(|layer| *layer == name);
-    found.unwrap_or_else(|| panic!("{name} has no place among the layers: give it one here and in ARCHITECTURE.md"))
+    found.unwrap_or_else(|| panic!("{name} is not assigned to a layer; add it to LAYERS and to ARCHITECTURE.md"))
 }
 
 #[test]
-fn crates_depend_only_on_those_below_them() {
+fn crates_depend_only_on_lower_layers() {
     for (name, dependencies) in dependencies() {
         for dependency in dependencies {
             assert!(layer(&dependency) < layer(&name), "{name} must not depend on {dependency}");
@@ -90,9 +110,9 @@ fn crates_depend_only_on_those_below_them() {
 }
 
 #[test]
-fn what_must_stand_alone_stands_alone() {
+fn standalone_crates_use_only_allowed_dependencies() {
     let dependencies = dependencies();
-    for (name, allowed) in NARROW {
+    for (name, allowed) in STANDALONE {
         let found = dependencies.get(name).unwrap_or_else(|| panic!("{name} is not in the workspace"));
         let other: Vec<_> = found.iter().filter(|dependency| !allowed.contains(&dependency.as_str())).collect();
         assert!(other.is_empty(), "{name} must not depend on {other:?}");
@@ -107,7 +127,7 @@ fn every_layer_exists() {
     }
 }
 
-/// All that is linked with a crate, however far away.
+/// Returns the transitive dependencies of a crate, one per line.
 fn linked(name: &str) -> String {
     let output = Command::new(env!("CARGO"))
         .args(["tree", "--offline", "--edges", "normal", "--prefix", "none", "--format", "{p}", "--package", name])
@@ -120,11 +140,11 @@ fn linked(name: &str) -> String {
 }
 
 #[test]
-fn what_speaks_the_protocol_links_neither_machine_nor_database() {
+fn protocol_crates_link_neither_evm_nor_database() {
     let links = |name: &str, library: &str| linked(name).lines().any(|line| line.split(' ').next() == Some(library));
-    for library in HEAVY {
-        assert!(links("pervade-evm-ext", library), "{library}: the test finds what is there");
-        for name in LIGHT {
+    for library in HEAVY_LIBRARIES {
+        assert!(links("pervade-evm-ext", library), "the check must detect {library} in pervade-evm-ext");
+        for name in PROTOCOL_CRATES {
             assert!(
                 !links(name, library),
                 "{name} links {library}; see `cargo tree --package {name} --invert {library}`"

@@ -1,10 +1,10 @@
-//! Four validators as real processes: they agree, survive kills, and take others along. Longer runs are `slow_`, and in
-//! `cargo run -p pervade-tests --bin cluster`.
+//! Tests of validator clusters that run as real processes. Long tests have a `slow_` prefix, and `cargo run -p
+//! pervade-tests --bin cluster` runs longer scenarios.
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, hex};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::ChainSpec;
+use pervade_cli::{commands::verify::verify, remote::Remote};
 use pervade_contracts::IThings;
-use pervade_node::{commands::verify::verify, remote::Remote};
 use pervade_tests::{
     cluster::{
         LocalCluster, flips, hostile, kill_under_load, latency, members, one_dead, partition, recovery, rejoin,
@@ -26,38 +26,38 @@ use std::{
 const WAIT: Duration = Duration::from_secs(20);
 const RECEIVER: Address = Address::repeat_byte(9);
 
-/// Sends the first account's next transfer; the answer is its hash.
+/// Sends a transfer from the first development account and returns its hash.
 async fn transfer(node: &RunningNode, nonce: u64) -> B256 {
     let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, nonce, RECEIVER, U256::from(1), Fees::default());
     node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     hash
 }
 
-/// Number of the block that a receipt is of.
+/// Returns the block number of a receipt.
 fn block_of(receipt: &Value) -> u64 {
     parse_quantity(&receipt["blockNumber"]).unwrap().to()
 }
 
-/// Until a node has at least so many peers.
+/// Waits until a node has at least `count` peers.
 async fn wait_for_peers(node: &RunningNode, count: usize) {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let status = node.rpc.call("pervade_nodeStatus", json!([])).await.unwrap();
         if status["cluster"]["peers"].as_array().unwrap().len() >= count {
             return;
         }
-        assert!(begun.elapsed() < WAIT, "{status}");
+        assert!(started.elapsed() < WAIT, "{status}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn four_validators_agree_survive_a_kill_and_take_a_follower_along() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 4, 200).unwrap();
+async fn four_validators_survive_a_kill_and_serve_a_follower() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 4, 200).unwrap();
     cluster.start_all().await.unwrap();
 
-    // A transaction of one node is in a block of all.
+    // A transaction sent to one node is included in the same block on all nodes.
     let hash = transfer(cluster.node(0), 0).await;
     let receipt = cluster.node(3).wait_for_receipt(&hash, WAIT).await.unwrap();
     assert_eq!(receipt["status"], "0x1");
@@ -67,14 +67,14 @@ async fn four_validators_agree_survive_a_kill_and_take_a_follower_along() {
     }
     cluster.assert_same_block(included).await.unwrap();
 
-    // Three of four go on without the killed one, which comes back to what they decided.
+    // Three of four validators keep deciding blocks, and the killed one catches up after a restart.
     cluster.kill(2).unwrap();
     let hash = transfer(cluster.node(0), 1).await;
     cluster.node(1).wait_for_receipt(&hash, WAIT).await.unwrap();
     cluster.start(&[2]).await.unwrap();
     cluster.node(2).wait_for_receipt(&hash, WAIT).await.unwrap();
 
-    // A node without a key starts from nothing, follows, and hands transactions on.
+    // A new follower syncs from genesis and forwards transactions.
     let follower = cluster.follower("follower").await.unwrap();
     follower.wait_for_receipt(&hash, WAIT).await.unwrap();
     let hash = transfer(&follower, 2).await;
@@ -84,40 +84,40 @@ async fn four_validators_agree_survive_a_kill_and_take_a_follower_along() {
     let receipt = follower.wait_for_receipt(&hash, WAIT).await.unwrap();
     cluster.assert_same_block(block_of(&receipt)).await.unwrap();
 
-    // What any of them shows can be proved from the genesis file alone.
+    // The follower's head can be verified from the genesis file alone.
     let spec = ChainSpec::read(cluster.genesis()).unwrap();
-    let proved = verify(&Remote::new(follower.rpc.url()), &spec, None).await.unwrap();
-    assert!(proved.header.number >= included);
+    let verified = verify(&Remote::new(follower.rpc.url()), &spec, None).await.unwrap();
+    assert!(verified.header.number >= included);
     let status = cluster.node(1).rpc.call("pervade_nodeStatus", json!([])).await.unwrap();
     assert_eq!((&status["validators"], &status["cluster"]["role"]), (&json!(4), &json!("validator")));
-    // Links after a restart come when peers dial again.
+    // Connections to the restarted node return when the peers redial.
     wait_for_peers(cluster.node(1), 3).await;
 }
 
-/// `pervade` with a data directory, the chain's genesis file and further arguments, ended well.
+/// Runs a `pervade` command on a data directory, asserts that it succeeds, and returns its output.
 fn run_on(datadir: &Path, genesis: &Path, command: &[&str], arguments: &[&str]) -> String {
     let mut all: Vec<&OsStr> = command.iter().map(OsStr::new).collect();
     all.extend([OsStr::new("--datadir"), datadir.as_os_str(), OsStr::new("--chain"), genesis.as_os_str()]);
     all.extend(arguments.iter().map(OsStr::new));
-    let ended = run_command(&all).unwrap();
-    assert!(ended.status.success(), "{command:?}: {}{}", ended.stdout, ended.stderr);
-    ended.stdout
+    let output = run_command(&all).unwrap();
+    assert!(output.status.success(), "{command:?}: {}{}", output.stdout, output.stderr);
+    output.stdout
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_begins_with_a_snapshot_of_a_running_one_however_often_its_import_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 1, 200).unwrap();
+async fn snapshot_import_survives_repeated_kills() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
-    let (validator, gift) = (cluster.signer(0).unwrap(), U256::from(10).pow(U256::from(18)));
+    let (validator, funds) = (cluster.signer(0).unwrap(), U256::from(10).pow(U256::from(18)));
     let (node, genesis) = (cluster.node(0), cluster.genesis());
-    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), gift, Fees::default());
+    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), funds, Fees::default());
     node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     node.wait_for_receipt(&hash, WAIT).await.unwrap();
     let enacted = Change::power(&validator, 2).pass(&node.rpc, &[&validator], WAIT).await.unwrap();
     node.wait_for_height(enacted + 4, WAIT).await.unwrap();
 
-    let (file, datadir) = (folder.path().join("chain.snapshot"), folder.path().join("follower"));
+    let (file, datadir) = (directory.path().join("chain.snapshot"), directory.path().join("follower"));
     let file = file.to_str().unwrap();
     run_on(&cluster.datadir(0), genesis, &["snapshot", "export"], &["--history.blocks", "2", file]);
     for milliseconds in [5, 20, 40, 80] {
@@ -130,7 +130,7 @@ async fn a_node_begins_with_a_snapshot_of_a_running_one_however_often_its_import
     }
     println!("{}", run_on(&datadir, genesis, &["snapshot", "import"], &[file]));
 
-    // It follows, hands transactions on, and proves its head to whoever has the genesis file.
+    // The node follows the chain, forwards transactions, and serves a head that verifies against the genesis file.
     let follower = cluster.follower("follower").await.unwrap();
     let hash = transfer(&follower, 1).await;
     let included = block_of(&follower.wait_for_receipt(&hash, WAIT).await.unwrap());
@@ -140,24 +140,24 @@ async fn a_node_begins_with_a_snapshot_of_a_running_one_however_often_its_import
     let capabilities = follower.rpc.call("eth_capabilities", json!([])).await.unwrap();
     assert!(parse_quantity(&capabilities["blocks"]["oldestBlock"]).unwrap() > U256::from(enacted), "{capabilities}");
 
-    // What it does not have, it says.
+    // Requests for blocks before the snapshot return a pruning error.
     let logs = json!({ "fromBlock": "0x0", "toBlock": "latest" });
     for (method, arguments) in [("eth_getBlockByNumber", json!(["0x1", false])), ("eth_getLogs", json!([logs]))] {
-        let refused = follower.rpc.call(method, arguments).await.unwrap_err();
-        assert!(matches!(refused, RpcFailure::Refused { code: 4444, .. }), "{refused}");
-        assert!(refused.to_string().contains("is not kept"), "{refused}");
+        let error = follower.rpc.call(method, arguments).await.unwrap_err();
+        assert!(matches!(error, RpcFailure::Rejected { code: 4444, .. }), "{error}");
+        assert!(error.to_string().contains("is pruned"), "{error}");
     }
     assert!(follower.stop().await.unwrap().success());
-    run_on(&datadir, genesis, &["db", "check"], &[]);
-    run_on(&datadir, genesis, &["db", "reindex"], &[]);
-    assert!(run_on(&datadir, genesis, &["db", "stats"], &[]).contains("and later"));
-    run_on(&datadir, genesis, &["export"], &[folder.path().join("blocks.rlp").to_str().unwrap()]);
+    run_on(&datadir, genesis, &["datadir", "check"], &[]);
+    run_on(&datadir, genesis, &["datadir", "reindex"], &[]);
+    assert!(run_on(&datadir, genesis, &["datadir", "stats"], &[]).contains("and later"));
+    run_on(&datadir, genesis, &["export"], &[directory.path().join("blocks.rlp").to_str().unwrap()]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_node_gets_a_snapshot_from_four_validators_however_often_it_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 4, 50).unwrap();
+async fn snapshot_sync_survives_repeated_kills() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 4, 50).unwrap();
     cluster.start_all().await.unwrap();
     register_lamp(cluster.node(0)).await;
     for nonce in 0..10 {
@@ -177,34 +177,34 @@ async fn a_new_node_gets_a_snapshot_from_four_validators_however_often_it_is_kil
     cluster.node(2).wait_for_receipt(&hash, WAIT).await.unwrap();
     let capabilities = follower.rpc.call("eth_capabilities", json!([])).await.unwrap();
     assert!(parse_quantity(&capabilities["blocks"]["oldestBlock"]).unwrap() >= U256::from(8), "{capabilities}");
-    assert!(follower.log().contains("fetching a snapshot from peers"));
+    assert!(follower.log().contains("downloading snapshot from peers"));
     let things = run_command(["thing", "list", "--rpc", follower.rpc.url()]).unwrap();
-    assert!(things.stdout.contains(LAMP), "it was registered before the snapshot: {things:?}");
+    assert!(things.stdout.contains(LAMP), "a thing registered before the snapshot must be listed: {things:?}");
     let spec = ChainSpec::read(cluster.genesis()).unwrap();
     verify(&Remote::new(follower.rpc.url()), &spec, None).await.unwrap();
     assert!(follower.stop().await.unwrap().success());
-    run_on(&folder.path().join("follower"), cluster.genesis(), &["db", "check"], &[]);
+    run_on(&directory.path().join("follower"), cluster.genesis(), &["datadir", "check"], &[]);
 
-    // A validator that lost its disk, and with it the record of what it signed, comes back in the same way.
+    // A validator that lost its disk, including its sign state, also recovers through snapshot sync.
     cluster.kill(3).unwrap();
     std::fs::remove_dir_all(cluster.datadir(3)).unwrap();
     cluster.start_with(&[3], &["--syncmode", "snap"]).await.unwrap();
     let hash = transfer(cluster.node(0), 12).await;
     cluster.node(3).wait_for_receipt(&hash, WAIT).await.unwrap();
-    assert!(cluster.node(3).log().contains("this validator signs nothing up to this height"));
+    assert!(cluster.node(3).log().contains("signing is disabled through this height"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_snapshot_is_quicker_than_all_blocks() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = snapshot(folder.path(), 20_000, 40_000, None).await.unwrap();
+async fn slow_snapshot_sync_is_faster_than_full_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = snapshot(directory.path(), 20_000, 40_000, None).await.unwrap();
     println!("{report}");
     assert!(report.snap.elapsed < report.full.elapsed, "{report}");
 }
 
 const LAMP: &str = "urn:example:lamp";
 
-/// Registers a thing without a key, with the second development account.
+/// Registers a keyless thing from the second development account.
 async fn register_lamp(node: &RunningNode) {
     let description = br#"{"@context": "https://www.w3.org/2022/wot/td/v1.1", "title": "A lamp",
         "securityDefinitions": {"none": {"scheme": "nosec"}}, "security": "none"}"#;
@@ -221,11 +221,11 @@ async fn register_lamp(node: &RunningNode) {
     assert_eq!(node.wait_for_receipt(&hash, WAIT).await.unwrap()["status"], "0x1");
 }
 
-/// Hands what it is called with, and all it has, to Thing Communication.
+/// The code of a contract that forwards its calldata and its whole balance to the Things precompile.
 const FORWARDER: [u8; 16] = hex!("365f5f375f5f365f476171015af15000");
 const THINGS: &str = "0x0000000000000000000000000000000000007101";
 
-/// A [`FORWARDER`] with an ether, deployed: its address, once it is there.
+/// Deploys a [`FORWARDER`] that holds one ether and returns its address.
 async fn forwarder(node: &RunningNode, nonce: u64) -> Address {
     let (owner, ether, fees) = (dev_account(0), U256::from(10).pow(U256::from(18)), Fees::default());
     let address = owner.address().create(nonce + 1);
@@ -241,8 +241,8 @@ async fn forwarder(node: &RunningNode, nonce: u64) -> Address {
     address
 }
 
-/// A call of `to` at `time`, Unix seconds.
-fn at_time(time: u64) -> Bytes {
+/// Returns the calldata that creates a trigger for `time`, in Unix seconds.
+fn time_trigger_call(time: u64) -> Bytes {
     let trigger = IThings::Trigger {
         kind: IThings::TriggerKind::AtTime,
         thing: B256::ZERO,
@@ -253,7 +253,7 @@ fn at_time(time: u64) -> Bytes {
         threshold: I256::ZERO,
         exponent: 0,
         hysteresis: U256::ZERO,
-        radiusMetres: 0,
+        radiusMeters: 0,
         maxAge: 0,
         firstTime: time,
         interval: 0,
@@ -262,10 +262,10 @@ fn at_time(time: u64) -> Bytes {
         actionGas: 100_000,
         maxFeePerGas: 1_000_000_000_000,
     };
-    IThings::watchCall { trigger }.abi_encode().into()
+    IThings::createTriggerCall { trigger }.abi_encode().into()
 }
 
-/// Unix time of a node's head.
+/// Returns the timestamp of a node's head.
 async fn head_time(node: &RunningNode) -> u64 {
     let head = node.rpc.call("eth_getBlockByNumber", json!(["latest", false])).await.unwrap();
     parse_quantity(&head["timestamp"]).unwrap().to()
@@ -276,67 +276,74 @@ async fn height(node: &RunningNode) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_chain_of_one_validator_is_followed_and_paced_by_votes_and_due_work() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 1, 200).unwrap();
+async fn slow_idle_chain_builds_blocks_only_for_scheduled_calls() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
     let follower = cluster.follower("follower").await.unwrap();
     let validator = cluster.signer(0).unwrap();
-    let (gift, node) = (U256::from(10).pow(U256::from(18)), cluster.node(0));
-    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), gift, Fees::default());
+    let (funds, node) = (U256::from(10).pow(U256::from(18)), cluster.node(0));
+    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), funds, Fees::default());
     follower.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     node.wait_for_receipt(&hash, WAIT).await.unwrap();
-    let asker = forwarder(node, 1).await;
+    let contract = forwarder(node, 1).await;
 
-    // Blocks come without transactions, until the vote that ends it holds.
+    // Empty blocks are built until the proposal that disables them takes effect.
     node.wait_for_height(height(node).await + 2, WAIT).await.unwrap();
     let enacted = Change::parameter("emptyBlockPeriodMs", 0).pass(&node.rpc, &[&validator], WAIT).await.unwrap();
     node.wait_for_height(enacted + 1, WAIT).await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(height(node).await, enacted + 1, "no empty block, and nobody restarted");
+    assert_eq!(height(node).await, enacted + 1, "empty blocks must stop without a restart");
 
-    // What is due makes one.
+    // A trigger that becomes due causes a block.
     let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + 4;
     let (account, fees) = (dev_account(0), Fees::default());
-    let (hash, raw) = sign_call(&account, DEV_CHAIN_ID, 3, asker, at_time(time), 3_000_000, fees);
+    let (hash, raw) = sign_call(&account, DEV_CHAIN_ID, 3, contract, time_trigger_call(time), 3_000_000, fees);
     node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     let receipt = node.wait_for_receipt(&hash, WAIT).await.unwrap();
     assert_eq!(receipt["logs"][0]["address"], THINGS, "{receipt}");
-    let asked = block_of(&receipt);
-    assert_eq!(height(node).await, asked);
-    node.wait_for_height(asked + 1, WAIT).await.unwrap();
-    let made = head_time(node).await;
-    assert!((time..time + 3).contains(&made), "due at {time}, made at {made}");
+    let created = block_of(&receipt);
+    assert_eq!(height(node).await, created);
+    node.wait_for_height(created + 1, WAIT).await.unwrap();
+    let built_at = head_time(node).await;
+    assert!(
+        (time..time + 3).contains(&built_at),
+        "the trigger was due at {time}, but the block has timestamp {built_at}"
+    );
     let block = node.rpc.call("eth_getBlockByNumber", json!(["latest", false])).await.unwrap();
-    assert_eq!(block["transactions"].as_array().unwrap().len(), 1, "the action: {block}");
+    assert_eq!(
+        block["transactions"].as_array().unwrap().len(),
+        1,
+        "the block must contain only the trigger's action: {block}"
+    );
 
-    // The follower has it all, and its blocks prove themselves.
-    follower.wait_for_height(asked + 1, WAIT).await.unwrap();
+    // The follower has all blocks, and they verify against the genesis file.
+    follower.wait_for_height(created + 1, WAIT).await.unwrap();
     let spec = ChainSpec::read(cluster.genesis()).unwrap();
-    let proved = verify(&Remote::new(follower.rpc.url()), &spec, None).await.unwrap();
-    assert_eq!(proved.header.number, asked + 1);
+    let verified = verify(&Remote::new(follower.rpc.url()), &spec, None).await.unwrap();
+    assert_eq!(verified.header.number, created + 1);
 }
 
-/// Status code and body of a node's `/ready`.
+/// Returns the status code and body of a node's `/ready` endpoint.
 async fn ready(node: &RunningNode) -> (u16, Value) {
-    let answer = reqwest::get(format!("{}/ready", node.rpc.url())).await.unwrap();
-    let code = answer.status().as_u16();
-    (code, serde_json::from_str(&answer.text().await.unwrap()).unwrap_or_default())
+    let response = reqwest::get(format!("{}/ready", node.rpc.url())).await.unwrap();
+    let code = response.status().as_u16();
+    (code, serde_json::from_str(&response.text().await.unwrap()).unwrap_or_default())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_new_key_counts_once_its_node_is_in_step_and_when_it_is_gone_the_other_says_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 1, 200).unwrap();
+async fn slow_new_validator_joins_when_synced_and_its_loss_is_reported() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
     let added = cluster.prepare_validator().unwrap();
     let (validator, newcomer) = (cluster.signer(0).unwrap(), cluster.signer(added).unwrap());
-    let (gift, node) = (U256::from(10).pow(U256::from(18)), cluster.node(0));
-    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, newcomer.address(), gift, Fees::default());
+    let (funds, node) = (U256::from(10).pow(U256::from(18)), cluster.node(0));
+    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, newcomer.address(), funds, Fees::default());
     node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     node.wait_for_receipt(&hash, WAIT).await.unwrap();
 
-    // Nobody runs the key yet: the chain goes on.
+    // The chain continues, because the new key is not active until a node runs it.
     let proposal = Change::power(&newcomer, 1).vote(&node.rpc, &[&validator], WAIT).await.unwrap();
     node.wait_for_height(height(node).await + 4, WAIT).await.unwrap();
     cluster.start(&[added]).await.unwrap();
@@ -344,113 +351,113 @@ async fn slow_a_new_key_counts_once_its_node_is_in_step_and_when_it_is_gone_the_
     for index in [0, added] {
         cluster.node(index).wait_for_height(enacted + 4, WAIT).await.unwrap();
     }
-    assert!(cluster.node(0).log().contains("the validators have changed"));
+    assert!(cluster.node(0).log().contains("validator set changed"));
     assert_eq!(ready(cluster.node(0)).await.0, 200);
 
-    // One of two decides nothing, and says whom it waits for.
+    // One of two validators cannot decide blocks, and it reports which validator is missing.
     cluster.kill(added).unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     let (mut code, mut body) = ready(cluster.node(0)).await;
     while code == 200 {
-        assert!(begun.elapsed() < 2 * WAIT, "{body}");
+        assert!(started.elapsed() < 2 * WAIT, "{body}");
         tokio::time::sleep(Duration::from_millis(100)).await;
         (code, body) = ready(cluster.node(0)).await;
     }
     let stall = &body["stall"];
-    assert_eq!((code, &stall["heardPower"], &stall["power"]), (503, &json!(1), &json!(2)), "{body}");
+    assert_eq!((code, &stall["onlinePower"], &stall["power"]), (503, &json!(1), &json!(2)), "{body}");
     assert_eq!(stall["missing"], json!([newcomer.address()]));
-    assert!(stall["next"].as_str().unwrap().contains("--validator.unsigned"));
-    assert!(cluster.node(0).log().contains("no block is decided"));
+    assert!(stall["advice"].as_str().unwrap().contains("--validator.unsigned"));
+    assert!(cluster.node(0).log().contains("consensus is stalled"));
 
     cluster.start(&[added]).await.unwrap();
-    let wanted = height(cluster.node(0)).await + 2;
-    cluster.node(0).wait_for_height(wanted, WAIT).await.unwrap();
+    let target = height(cluster.node(0)).await + 2;
+    cluster.node(0).wait_for_height(target, WAIT).await.unwrap();
     assert_eq!(ready(cluster.node(0)).await.0, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_an_old_copy_of_a_signing_record_does_not_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 4, 200).unwrap();
+async fn slow_validator_exits_with_outdated_sign_state() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 4, 200).unwrap();
     cluster.start_all().await.unwrap();
     cluster.node(3).wait_for_height(2, WAIT).await.unwrap();
     cluster.stop(3).await.unwrap();
-    let (data, copy) = (cluster.datadir(3), folder.path().join("copy"));
-    let copied = |from: &Path, to: &Path| {
+    let (data, copy) = (cluster.datadir(3), directory.path().join("copy"));
+    let copy_directory = |from: &Path, to: &Path| {
         let status = Command::new("cp").arg("-r").args([from, to]).status().unwrap();
         assert!(status.success());
     };
-    copied(&data, &copy);
+    copy_directory(&data, &copy);
     cluster.start(&[3]).await.unwrap();
-    let wanted = height(cluster.node(0)).await + 6;
-    cluster.node(3).wait_for_height(wanted, WAIT).await.unwrap();
+    let target = height(cluster.node(0)).await + 6;
+    cluster.node(3).wait_for_height(target, WAIT).await.unwrap();
     cluster.stop(3).await.unwrap();
 
     std::fs::remove_dir_all(&data).unwrap();
-    copied(&copy, &data);
-    // It may answer before it has seen that.
-    let mut answered = cluster.start(&[3]).await.is_ok();
+    copy_directory(&copy, &data);
+    // The node may respond to requests before it detects the outdated sign state.
+    let mut is_running = cluster.start(&[3]).await.is_ok();
     for _ in 0..2_000 {
-        answered = answered && cluster.node_mut(3).is_running();
-        if !answered {
+        is_running = is_running && cluster.node_mut(3).is_running();
+        if !is_running {
             break;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    assert!(!answered, "it still runs");
+    assert!(!is_running, "the node is still running");
     let log = std::fs::read_to_string(data.with_extension("log")).unwrap();
-    assert!(log.contains("another process signs with this key"), "{log}");
+    assert!(log.contains("another process is signing with this key"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_nodes_come_and_validators_go_by_vote_under_load() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = members(folder.path(), 30).await.unwrap();
+async fn slow_validator_set_changes_under_load() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = members(directory.path(), 30).await.unwrap();
     println!("{report}");
     assert_eq!(report.lost, 0, "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_flipped_bit_is_noticed_or_does_not_matter() {
-    let folder = tempfile::tempdir().unwrap();
+async fn slow_flipped_bits_are_detected_or_harmless() {
+    let directory = tempfile::tempdir().unwrap();
     let seed = rand::random();
     println!("seed {seed}");
-    let report = flips(folder.path(), 32, seed).await.unwrap();
+    let report = flips(directory.path(), 32, seed).await.unwrap();
     println!("{report}");
     assert_eq!(report.failures, Vec::<String>::new());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_peers_that_mean_harm_do_not_stop_the_cluster() {
-    let folder = tempfile::tempdir().unwrap();
+async fn slow_hostile_peers_do_not_stop_the_cluster() {
+    let directory = tempfile::tempdir().unwrap();
     let seed = rand::random();
     println!("seed {seed}");
-    let report = hostile(folder.path(), Duration::from_secs(10), seed).await.unwrap();
+    let report = hostile(directory.path(), Duration::from_secs(10), seed).await.unwrap();
     println!("{report}");
     for attack in &report.attacks {
-        let [before, most, _] = attack.memory_mib;
-        assert!(most < before + 500.0, "{report}");
+        let [before, peak, _] = attack.memory_mib;
+        assert!(peak < before + 500.0, "{report}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_killing_one_after_the_other_under_load_loses_nothing() {
-    let folder = tempfile::tempdir().unwrap();
+async fn slow_rolling_kills_under_load_lose_nothing() {
+    let directory = tempfile::tempdir().unwrap();
     let time = Duration::from_secs(60);
-    let report = kill_under_load(folder.path(), time, Duration::from_secs(3), 50).await.unwrap();
+    let report = kill_under_load(directory.path(), time, Duration::from_secs(3), 50).await.unwrap();
     println!("{report}");
     assert_eq!(report.lost, 0);
     assert!(report.kills > 3 && report.blocks > 30, "{report}");
 }
 
-/// After a cut a network is back within this time of its quorum, whatever TCP and the dialling of peers wait for.
+/// The maximum time to resume after a partition heals, including TCP timeouts and redial delays.
 const QUORUM_BACK_MAX: Duration = Duration::from_secs(10);
 
-/// Needs root, for network namespaces. The cut lasts long enough for connections to be given up.
+/// Requires root for network namespaces. The partition lasts long enough for connections to time out.
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_halves_that_were_cut_and_leaders_that_were_cut_off_are_soon_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = partition(folder.path(), Duration::from_secs(20)).await.unwrap();
+async fn slow_cluster_recovers_quickly_from_partitions() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = partition(directory.path(), Duration::from_secs(20)).await.unwrap();
     println!("{report}");
     assert!(report.halves_joined < QUORUM_BACK_MAX, "{report}");
     assert!(report.three > 10, "{report}");
@@ -458,30 +465,30 @@ async fn slow_halves_that_were_cut_and_leaders_that_were_cut_off_are_soon_back()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_receipt_is_on_another_node_soon() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = latency(folder.path(), Duration::from_secs(20), 100).await.unwrap();
+async fn slow_receipts_reach_other_nodes() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = latency(directory.path(), Duration::from_secs(20), 100).await.unwrap();
     println!("{} receipts: {}", report.seen, report.latencies);
     assert_eq!(report.seen, report.acknowledged.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_one_dead_validator_of_four_hardly_slows_the_others() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = one_dead(folder.path(), 40).await.unwrap();
+async fn slow_one_dead_validator_of_four_barely_slows_the_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = one_dead(directory.path(), 40).await.unwrap();
     println!("{report:?}");
     assert!(report.one_dead < report.healthy * 3 / 2, "{report:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_validator_that_lost_everything_rejoins() {
-    let folder = tempfile::tempdir().unwrap();
-    let report = rejoin(folder.path(), 300).await.unwrap();
+async fn slow_validator_rejoins_after_losing_its_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let report = rejoin(directory.path(), 300).await.unwrap();
     println!("{report:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_network_that_lost_half_of_its_disks_is_brought_back() {
-    let folder = tempfile::tempdir().unwrap();
-    println!("{:?}", recovery(folder.path()).await.unwrap());
+async fn slow_network_recovers_after_losing_half_of_its_disks() {
+    let directory = tempfile::tempdir().unwrap();
+    println!("{:?}", recovery(directory.path()).await.unwrap());
 }

@@ -1,13 +1,14 @@
-//! Nothing acknowledged is ever missing, however the node dies. A few rounds on every change, fifty in `make test-slow`.
+//! Tests that no acknowledged data is lost when the node crashes. The regular tests run a few rounds, and `make
+//! test-slow` runs fifty.
 use pervade_tests::crash::{CrashKind, CrashReport, CrashRun};
 use std::time::Duration;
 
-/// Longest start after a crash.
+/// The maximum startup time after a crash.
 const START_MAX: Duration = Duration::from_secs(2);
 
 async fn crash(kind: CrashKind, rounds: usize, seed: u64) -> CrashReport {
-    let folder = tempfile::tempdir().unwrap();
-    let report = CrashRun { kind, rounds, seed, verbose: false }.run(folder.path()).await.unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let report = CrashRun { kind, rounds, seed, verbose: false }.run(directory.path()).await.unwrap();
     println!("seed {seed}: {}", report.summary());
     report
 }
@@ -23,7 +24,7 @@ fn assert_nothing_lost(report: &CrashReport, rounds: usize) {
         report.losses.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     );
     assert_eq!(report.rounds, rounds);
-    assert!(report.acknowledged.0 > 0 && report.acknowledged.1 > 0, "the load did nothing: {}", report.summary());
+    assert!(report.acknowledged.0 > 0 && report.acknowledged.1 > 0, "the load made no progress: {}", report.summary());
     assert!(report.slowest_start() < START_MAX, "{}", report.summary());
 }
 
@@ -31,11 +32,11 @@ fn power_loss() -> CrashKind {
     CrashKind::PowerLoss { ignore_syncs_of: None }
 }
 
-/// With these syncs left out the same test must see a loss; how often it may try.
-async fn assert_noticed(ignored: &str, rounds: usize) {
+/// Asserts that the test detects data loss within `rounds` when syncs of the given files are ignored.
+async fn assert_loss_detected(ignored: &str, rounds: usize) {
     let kind = CrashKind::PowerLoss { ignore_syncs_of: Some(ignored.to_owned()) };
     let report = crash(kind, rounds, random_seed()).await;
-    assert!(!report.losses.is_empty(), "syncs of {ignored} were left out and nobody noticed in {rounds} rounds");
+    assert!(!report.losses.is_empty(), "ignoring syncs of {ignored} caused no detected loss in {rounds} rounds");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,13 +50,13 @@ async fn power_loss_under_load_loses_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_sync_of_the_database_log_is_noticed() {
-    assert_noticed("db/*.log", 10).await;
+async fn detects_missing_sync_of_database_log() {
+    assert_loss_detected("db/*.log", 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_sync_of_the_pool_journal_is_noticed() {
-    assert_noticed("txpool/*", 10).await;
+async fn detects_missing_sync_of_pool_journal() {
+    assert_loss_detected("txpool/*", 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

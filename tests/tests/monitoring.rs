@@ -1,8 +1,8 @@
-//! The files for Prometheus and Grafana in `monitoring`, with Prometheus itself.
+//! Tests the Prometheus alerts and the Grafana dashboard in `deploy/monitoring` against a real Prometheus.
 use alloy_primitives::{Address, U256};
 use pervade_tests::{
     cluster::{Load, LocalCluster, sign_twice},
-    gateway::{Device, Protocol, Site, gateway_key},
+    gateway::{BrokerProtocol, GatewayTestbed, SimulatedDevice, gateway_key},
     harness::{
         DEV_CHAIN_ID, Fees, NodeOptions, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer,
         free_ports, sign_transfer, take_key,
@@ -16,60 +16,61 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for an alert.
+/// The maximum time to wait for an alert.
 const WAIT: Duration = Duration::from_secs(120);
-/// A minute of the rules is so many seconds here.
+/// The number of seconds that replace one minute in the alert rules.
 const MINUTE_S: u64 = 3;
-/// Metrics that are on a page only when something has happened.
-const EVENTS: [&str; 7] = ["gateway", "refused", "error", "late", "missed_turns", "skew", "rpc_request"];
+/// Name fragments of the metrics that are exported only after a corresponding event.
+const EVENT_METRICS: [&str; 5] = ["gateway", "error", "late", "skew", "rpc_request"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 fn read(file: &str) -> String {
-    fs::read_to_string(root().join("monitoring").join(file)).unwrap()
+    fs::read_to_string(root().join("deploy/monitoring").join(file)).unwrap()
 }
 
 #[test]
-fn every_alert_fires_at_its_fault_and_nowhere_else() {
+fn every_alert_has_a_passing_rule_test() {
     let tests = root().join("tests/monitoring/alerts.yaml");
-    let ended =
+    let output =
         Command::new("promtool").args(["test", "rules"]).arg(&tests).output().expect("promtool: make test-deps");
     assert!(
-        ended.status.success(),
+        output.status.success(),
         "{}{}",
-        String::from_utf8_lossy(&ended.stdout),
-        String::from_utf8_lossy(&ended.stderr)
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
     );
     let (rules, tests) = (read("alerts.yaml"), fs::read_to_string(tests).unwrap());
     for name in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(tests.contains(&format!("alertname=\"{name}\"")), "{name} is never fired");
+        assert!(tests.contains(&format!("alertname=\"{name}\"")), "no rule test covers {name}");
     }
 }
 
-/// Prometheus with the settings of `monitoring`, only quicker. Killed when dropped.
+/// A Prometheus process that uses the shipped configuration with shorter intervals. It is killed on drop.
 struct Prometheus {
     child: Child,
     url: String,
 }
 
 impl Prometheus {
-    fn start(folder: &Path, pages: &[u16]) -> Self {
+    fn start(directory: &Path, metrics_ports: &[u16]) -> Self {
         let mut rules = read("alerts.yaml");
         for minutes in [30, 10, 5, 1] {
             let seconds = minutes * MINUTE_S;
             rules = rules.replace(&format!("[{minutes}m]"), &format!("[{seconds}s]"));
             rules = rules.replace(&format!("for: {minutes}m\n"), &format!("for: {seconds}s\n"));
         }
-        fs::write(folder.join("alerts.yaml"), rules).unwrap();
-        let pages: Vec<_> = pages.iter().map(|port| format!("\"127.0.0.1:{port}\"")).collect();
+        fs::write(directory.join("alerts.yaml"), rules).unwrap();
+        let metrics_ports: Vec<_> = metrics_ports.iter().map(|port| format!("\"127.0.0.1:{port}\"")).collect();
         let settings = read("prometheus.yaml").replace("15s", "1s");
         let (before, _) = settings.split_once("targets: ").unwrap();
-        fs::write(folder.join("prometheus.yaml"), format!("{before}targets: [{}]\n", pages.join(", "))).unwrap();
+        fs::write(directory.join("prometheus.yaml"), format!("{before}targets: [{}]\n", metrics_ports.join(", ")))
+            .unwrap();
         let [port] = free_ports().unwrap();
         let child = Command::new("prometheus")
-            .current_dir(folder)
+            .current_dir(directory)
             .args(["--config.file=prometheus.yaml", "--storage.tsdb.path=series"])
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
             .stdout(Stdio::null())
@@ -79,23 +80,23 @@ impl Prometheus {
         Self { child, url: format!("http://127.0.0.1:{port}/api/v1/query") }
     }
 
-    /// What it answers; `None` before it has started.
-    async fn ask(&self, question: &str) -> Option<Vec<Value>> {
-        let url = reqwest::Url::parse_with_params(&self.url, [("query", question)]).unwrap();
-        let answer = reqwest::get(url).await.ok()?.text().await.ok()?;
-        let answer: Value = serde_json::from_str(&answer).ok()?;
-        assert_eq!(answer["status"], "success", "{question}: {answer}");
-        match &answer["data"]["result"] {
+    /// Runs a query. Returns `None` if Prometheus has not started yet.
+    async fn query(&self, expression: &str) -> Option<Vec<Value>> {
+        let url = reqwest::Url::parse_with_params(&self.url, [("query", expression)]).unwrap();
+        let response = reqwest::get(url).await.ok()?.text().await.ok()?;
+        let response: Value = serde_json::from_str(&response).ok()?;
+        assert_eq!(response["status"], "success", "{expression}: {response}");
+        match &response["data"]["result"] {
             Value::Array(found) => Some(found.clone()),
             _ => None,
         }
     }
 
-    /// Waits until a question has an answer.
-    async fn until(&self, question: &str) {
-        let begun = Instant::now();
-        while self.ask(question).await.is_none_or(|found| found.is_empty()) {
-            assert!(begun.elapsed() < WAIT, "{question}: {:?}", self.ask("ALERTS").await);
+    /// Waits until a query returns at least one series.
+    async fn until(&self, expression: &str) {
+        let started_at = Instant::now();
+        while self.query(expression).await.is_none_or(|found| found.is_empty()) {
+            assert!(started_at.elapsed() < WAIT, "{expression}: {:?}", self.query("ALERTS").await);
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
@@ -107,128 +108,132 @@ impl Prometheus {
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Ignore errors, because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A node that knows nobody.
-async fn lonely(folder: &Path, cluster: &LocalCluster, page: u16) -> RunningNode {
+/// Starts a node that has no peers.
+async fn start_isolated_node(directory: &Path, cluster: &LocalCluster, metrics_port: u16) -> RunningNode {
     let options =
-        NodeOptions::chain(folder, cluster.genesis(), None).arg("--addr").arg("127.0.0.1").arg("--port").arg("0");
-    RunningNode::start(&options.arg("--metrics").arg(format!("127.0.0.1:{page}"))).await.unwrap()
+        NodeOptions::chain(directory, cluster.genesis(), None).arg("--addr").arg("127.0.0.1").arg("--port").arg("0");
+    RunningNode::start(&options.arg("--metrics").arg(format!("127.0.0.1:{metrics_port}"))).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_faults_of_a_real_network_raise_alerts_and_the_dashboard_has_its_numbers() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(&folder.path().join("network"), 4, 200).unwrap();
+async fn slow_network_faults_raise_alerts_and_dashboard_has_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(&directory.path().join("network"), 4, 200).unwrap();
     cluster.start_all().await.unwrap();
-    let [lonely_page] = free_ports().unwrap();
-    let mut pages: Vec<_> = (0..4).map(|index| cluster.node(index).metrics_port().unwrap()).collect();
-    pages.push(lonely_page);
-    let prometheus = Prometheus::start(folder.path(), &pages);
+    let [isolated_port] = free_ports().unwrap();
+    let mut metrics_ports: Vec<_> = (0..4).map(|index| cluster.node(index).metrics_port().unwrap()).collect();
+    metrics_ports.push(isolated_port);
+    let prometheus = Prometheus::start(directory.path(), &metrics_ports);
     let load = Load::start(vec![cluster.node(0).rpc.url().into()], cluster.node(1).rpc.url().into(), 20);
 
-    let mut lonely_node = lonely(&folder.path().join("lonely"), &cluster, lonely_page).await;
+    let mut isolated_node = start_isolated_node(&directory.path().join("isolated"), &cluster, isolated_port).await;
     prometheus.until("count(up == 1) == 5").await;
     prometheus.until("min(rate(pervade_transactions_total[10s])) > 0").await;
     let dashboard: Value = serde_json::from_str(&read("grafana.json")).unwrap();
     let targets =
         dashboard["panels"].as_array().unwrap().iter().filter_map(|panel| panel["targets"].as_array()).flatten();
-    let mut questions = 0;
+    let mut queries = 0;
     for target in targets {
-        let question = target["expr"].as_str().unwrap();
-        let question =
-            question.replace("$job", "pervade").replace("$instance", ".*").replace("$__rate_interval", "10s");
-        let found = prometheus.ask(&question).await.unwrap();
-        assert!(!found.is_empty() || EVENTS.iter().any(|event| question.contains(event)), "no answer to {question}");
-        questions += 1;
+        let expression = target["expr"].as_str().unwrap();
+        let expression =
+            expression.replace("$job", "pervade").replace("$instance", ".*").replace("$__rate_interval", "10s");
+        let found = prometheus.query(&expression).await.unwrap();
+        assert!(
+            !found.is_empty() || EVENT_METRICS.iter().any(|event| expression.contains(event)),
+            "no data for {expression}"
+        );
+        queries += 1;
     }
-    assert!(questions > 30, "only {questions} questions");
+    assert!(queries > 30, "the dashboard has only {queries} queries");
 
     prometheus.until_alert("PervadeNoPeers").await;
     prometheus.until_alert("PervadeBehind").await;
     for _ in 0..3 {
-        prometheus.until(&format!("pervade_uptime_seconds{{instance=\"127.0.0.1:{lonely_page}\"}} > 3")).await;
-        lonely_node.kill().unwrap();
-        lonely_node = lonely(&folder.path().join("lonely"), &cluster, lonely_page).await;
+        prometheus.until(&format!("pervade_uptime_seconds{{instance=\"127.0.0.1:{isolated_port}\"}} > 3")).await;
+        isolated_node.kill().unwrap();
+        isolated_node = start_isolated_node(&directory.path().join("isolated"), &cluster, isolated_port).await;
     }
     prometheus.until_alert("PervadeRestarts").await;
     cluster.kill(3).unwrap();
     prometheus.until_alert("PervadeDown").await;
     prometheus.until_alert("PervadeValidatorMissing").await;
     cluster.kill(2).unwrap();
-    prometheus.until_alert("PervadeNotDeciding").await;
+    prometheus.until_alert("PervadeConsensusStalled").await;
     load.finish(Duration::ZERO).await;
 }
 
-/// Debian's library that tells a process another time.
+/// The path of Debian's libfaketime, which shifts the clock of a process.
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
-/// Seven, since three of them are not there, or are not believed.
+/// The number of validators. Seven keep a quorum while the faults below affect some of them.
 const VALIDATORS: usize = 7;
 const AHEAD: usize = 4;
 const UNSIGNED: usize = 5;
 
-/// A library that makes syncs slow.
-fn slow_disk(folder: &Path) -> PathBuf {
-    let library = folder.join("slow_disk.so");
+/// Builds a preload library that slows down syncs.
+fn slow_disk(directory: &Path) -> PathBuf {
+    let library = directory.join("slow_disk.so");
     let source = root().join("tests/monitoring/slow_disk.c");
     let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source).status().unwrap();
     assert!(built.success());
     library
 }
 
-/// A file system of its own in memory. Taken away when dropped.
+/// A small tmpfs mount that is unmounted on drop.
 struct SmallDisk<'a>(&'a Path);
 
 impl<'a> SmallDisk<'a> {
-    fn mount(folder: &'a Path) -> Self {
-        fs::create_dir_all(folder).unwrap();
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=1g", "pervade-test"]).arg(folder).status();
-        assert!(mounted.unwrap().success(), "only root can mount");
-        Self(folder)
+    fn mount(directory: &'a Path) -> Self {
+        fs::create_dir_all(directory).unwrap();
+        let mounted =
+            Command::new("mount").args(["-t", "tmpfs", "-o", "size=1g", "pervade-test"]).arg(directory).status();
+        assert!(mounted.unwrap().success(), "mounting requires root");
+        Self(directory)
     }
 }
 
 impl Drop for SmallDisk<'_> {
     fn drop(&mut self) {
-        // Lazily: a process may still end.
+        // Unmount lazily, because a process may still be exiting.
         let _ = Command::new("umount").arg("--lazy").arg(self.0).status();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_faults_of_single_hosts_raise_alerts() {
-    let folder = tempfile::tempdir().unwrap();
-    let full = folder.path().join("full");
+async fn slow_host_faults_raise_alerts() {
+    let directory = tempfile::tempdir().unwrap();
+    let full = directory.path().join("full");
     let _disk = SmallDisk::mount(&full);
-    let mut cluster = LocalCluster::create(&folder.path().join("network"), VALIDATORS, 200).unwrap();
-    take_key(&cluster.folder(UNSIGNED), &format!("signer = {SIGNER_SOCKET:?}")).unwrap();
+    let mut cluster = LocalCluster::create(&directory.path().join("network"), VALIDATORS, 200).unwrap();
+    take_key(&cluster.node_dir(UNSIGNED), &format!("signer = {SIGNER_SOCKET:?}")).unwrap();
     let arguments = [&SIGNER_WITH_KEYSTORE[..], &SIGNER_NEW_KEY].concat();
-    let signer = Signer::start(&cluster.folder(UNSIGNED), &arguments, &[]).unwrap();
+    let signer = Signer::start(&cluster.node_dir(UNSIGNED), &arguments, &[]).unwrap();
     let ahead = cluster.options(AHEAD).env("LD_PRELOAD", FAKETIME).env("FAKETIME", "+3s");
     let ahead = ahead.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-    // The last one's key is used by somebody else.
+    // The last validator is not started. `sign_twice` uses its key below.
     let (started, ahead) = tokio::join!(cluster.start(&[0, 1, 2, 3, UNSIGNED]), RunningNode::start(&ahead));
     started.unwrap();
     let ahead = ahead.unwrap();
-    let [full_page] = free_ports().unwrap();
-    let _full = lonely(&full.join("data"), &cluster, full_page).await;
-    let slow = cluster.follower_options("slow").env("LD_PRELOAD", slow_disk(folder.path()));
+    let [full_port] = free_ports().unwrap();
+    let _full = start_isolated_node(&full.join("data"), &cluster, full_port).await;
+    let slow = cluster.follower_options("slow").env("LD_PRELOAD", slow_disk(directory.path()));
     let slow = RunningNode::start(&slow.arg("--metrics").arg("127.0.0.1:0")).await.unwrap();
-    let mut pages: Vec<_> =
+    let mut metrics_ports: Vec<_> =
         cluster.running().iter().map(|index| cluster.node(*index).metrics_port().unwrap()).collect();
-    pages.extend([ahead.metrics_port().unwrap(), slow.metrics_port().unwrap(), full_page]);
-    let prometheus = Prometheus::start(folder.path(), &pages);
+    metrics_ports.extend([ahead.metrics_port().unwrap(), slow.metrics_port().unwrap(), full_port]);
+    let prometheus = Prometheus::start(directory.path(), &metrics_ports);
     let load = Load::start(vec![cluster.node(0).rpc.url().into()], cluster.node(1).rpc.url().into(), 20);
 
     prometheus.until_alert("PervadeClockSkew").await;
     drop(signer);
     prometheus.until_alert("PervadeNotSigning").await;
-    sign_twice(&cluster, folder.path()).await.unwrap();
-    prometheus.until_alert("PervadeSignedTwice").await;
+    sign_twice(&cluster, directory.path()).await.unwrap();
+    prometheus.until_alert("PervadeDoubleSigning").await;
     let filled = Command::new("fallocate").args(["-l", "820m"]).arg(full.join("fill")).status().unwrap();
     assert!(filled.success());
     prometheus.until_alert("PervadeDiskFull").await;
@@ -237,14 +242,14 @@ async fn slow_faults_of_single_hosts_raise_alerts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_gateway_without_money_raises_its_alert() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut site = Site::start(folder.path(), Protocol::Mqtt).await.unwrap();
-    let device = Device::new("scale");
+async fn slow_unfunded_gateway_raises_alert() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut site = GatewayTestbed::start(directory.path(), BrokerProtocol::Mqtt).await.unwrap();
+    let device = SimulatedDevice::new("scale");
     site.register(&[&device]).await.unwrap();
-    let prometheus = Prometheus::start(folder.path(), &[site.gateway.metrics_port()]);
+    let prometheus = Prometheus::start(directory.path(), &[site.gateway.metrics_port()]);
 
-    // All of the fee goes, so that nothing is left.
+    // The tip equals the fee cap, so the whole fee is spent and the balance becomes zero.
     let (key, fees) = (gateway_key(0), Fees { max_fee: 100_000_000_000, tip: 100_000_000_000 });
     let balance = site.owner.balance(key.address()).await.unwrap();
     let nonce = site.node.rpc.call("eth_getTransactionCount", serde_json::json!([key.address(), "latest"])).await;

@@ -1,4 +1,4 @@
-//! What operators do with commands alone: votes, a validator's new key, changes of a running node.
+//! Tests the operator workflows that use the CLI: governance votes, key rotation and reconfiguring a running node.
 use alloy_primitives::{Address, U256};
 use pervade_tests::{
     cluster::LocalCluster,
@@ -14,63 +14,63 @@ use std::{
 
 const WAIT: Duration = Duration::from_secs(60);
 
-/// What a command prints that succeeds.
+/// Runs a command, asserts that it succeeds, and returns its standard output.
 fn pervade(arguments: &[&str]) -> String {
-    let ended = run_command(arguments).unwrap();
-    assert!(ended.status.success(), "{arguments:?}: {}{}", ended.stdout, ended.stderr);
-    ended.stdout
+    let output = run_command(arguments).unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}{}", output.stdout, output.stderr);
+    output.stdout
 }
 
-/// What a command says that is refused.
-fn refusal(arguments: &[&str]) -> String {
-    let ended = run_command(arguments).unwrap();
-    assert_eq!(ended.status.code(), Some(1), "{arguments:?}: {}", ended.stdout);
-    ended.stderr
+/// Runs a command, asserts that it exits with status 1, and returns its standard error.
+fn run_failing(arguments: &[&str]) -> String {
+    let output = run_command(arguments).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{arguments:?}: {}", output.stdout);
+    output.stderr
 }
 
-/// `pervade governance` with the account of a validator, whose node knows what the others do.
+/// Runs `pervade governance` with a validator's account, after that validator's node has caught up.
 async fn govern(cluster: &LocalCluster, index: usize, arguments: &[&str]) -> String {
     cluster.catch_up(index, WAIT).await.unwrap();
-    pervade(&with_account(&cluster.folder(index), cluster.node(index).rpc.url(), arguments).each())
+    pervade(&with_account(&cluster.node_dir(index), cluster.node(index).rpc.url(), arguments).as_args())
 }
 
-/// A command line with the keystore of a folder.
-struct Line(Vec<String>);
+/// An owned list of command-line arguments.
+struct CommandLine(Vec<String>);
 
-impl Line {
-    fn each(&self) -> Vec<&str> {
+impl CommandLine {
+    fn as_args(&self) -> Vec<&str> {
         self.0.iter().map(String::as_str).collect()
     }
 }
 
-fn with_account(folder: &Path, rpc: &str, arguments: &[&str]) -> Line {
-    let file = |name: &str| folder.join(name).display().to_string();
+fn with_account(directory: &Path, rpc: &str, arguments: &[&str]) -> CommandLine {
+    let file = |name: &str| directory.join(name).display().to_string();
     let account = ["--rpc", rpc, "--key", &file("validator.json"), "--password", &file("password.txt")];
-    Line([&["governance"], arguments, &account].concat().iter().map(|word| (*word).to_owned()).collect())
+    CommandLine([&["governance"], arguments, &account].concat().iter().map(|word| (*word).to_owned()).collect())
 }
 
 async fn status(node: &RunningNode) -> Value {
     node.rpc.call("pervade_nodeStatus", json!([])).await.unwrap()
 }
 
-/// Until something holds of a node's status.
-async fn until(node: &RunningNode, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-    let begun = Instant::now();
+/// Waits until the node's status satisfies `condition`, and returns that status.
+async fn until(node: &RunningNode, description: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let started = Instant::now();
     loop {
         let status = status(node).await;
-        if holds(&status) {
+        if condition(&status) {
             return status;
         }
-        assert!(begun.elapsed() < WAIT, "not {what}: {status:#}\n{}", node.log_tail());
+        assert!(started.elapsed() < WAIT, "timed out waiting for \"{description}\": {status:#}\n{}", node.log_tail());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn votes_are_cast_and_explained_by_commands() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 4, 200).unwrap();
-    let stranger = cluster.prepare_validator().unwrap();
+async fn governance_commands_cast_and_explain_votes() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 4, 200).unwrap();
+    let outsider = cluster.prepare_validator().unwrap();
     cluster.start(&[0, 1, 2, 3]).await.unwrap();
     let rpc = cluster.node(0).rpc.url().to_owned();
     let accounts: Vec<_> = (0..4).map(|index| cluster.signer(index).unwrap().address()).collect();
@@ -78,74 +78,76 @@ async fn votes_are_cast_and_explained_by_commands() {
     let proposed = govern(&cluster, 0, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).await;
     for part in [
         "proposal   1: emptyBlockPeriodMs becomes 5 s",
-        "power 1 of 4 in favour, 2 more needed, ends in 7 days",
-        &format!("not yet    {} (power 1)", accounts[3]),
+        "power 1 of 4 in favor, 2 more needed, ends in 7 days",
+        &format!("not voted  {} (power 1)", accounts[3]),
         "pervade governance vote 1 --key validator.json --password password.txt",
     ] {
         assert!(proposed.contains(part), "{part} is not in\n{proposed}");
     }
     assert!(pervade(&["status", "--rpc", &rpc]).contains("  1  emptyBlockPeriodMs becomes 5 s: power 1 of 4"));
 
-    let no_validator = refusal(&with_account(&cluster.folder(stranger), &rpc, &["vote", "1"]).each());
-    assert!(no_validator.contains("is no validator's account, and only those vote"), "{no_validator}");
-    let again = refusal(&with_account(&cluster.folder(0), &rpc, &["vote", "1"]).each());
-    assert!(again.contains("has voted already, and a vote stands"), "{again}");
-    let unit = refusal(&with_account(&cluster.folder(0), &rpc, &["propose", "parameter", "fetchFee", "1"]).each());
+    let no_validator = run_failing(&with_account(&cluster.node_dir(outsider), &rpc, &["vote", "1"]).as_args());
+    assert!(no_validator.contains("only validator accounts can propose and vote"), "{no_validator}");
+    let again = run_failing(&with_account(&cluster.node_dir(0), &rpc, &["vote", "1"]).as_args());
+    assert!(again.contains("has already voted, and a vote cannot be changed"), "{again}");
+    let unit =
+        run_failing(&with_account(&cluster.node_dir(0), &rpc, &["propose", "parameter", "fetchFee", "1"]).as_args());
     assert!(unit.contains("0.01ether"), "{unit}");
-    let range = refusal(&with_account(&cluster.folder(0), &rpc, &["propose", "parameter", "gasLimit", "1M"]).each());
+    let range =
+        run_failing(&with_account(&cluster.node_dir(0), &rpc, &["propose", "parameter", "gasLimit", "1M"]).as_args());
     assert!(range.contains("gasLimit must be 30000000 to"), "{range}");
 
     assert!(govern(&cluster, 1, &["vote", "1"]).await.contains("1 more needed"));
     let enacted = govern(&cluster, 2, &["vote", "1"]).await;
-    assert!(enacted.contains("state      enacted") && enacted.contains("it holds from block"), "{enacted}");
-    let late = refusal(&with_account(&cluster.folder(3), &rpc, &["vote", "1"]).each());
-    assert!(late.contains("votes no longer count: the proposal is enacted"), "{late}");
+    assert!(enacted.contains("state      enacted") && enacted.contains("in effect since block"), "{enacted}");
+    let late = run_failing(&with_account(&cluster.node_dir(3), &rpc, &["vote", "1"]).as_args());
+    assert!(late.contains("no longer accepts votes, because its status is Enacted"), "{late}");
 
-    // Removed by the others; whoever asks sees who is left.
+    // Three validators remove the fourth.
     let gone = accounts[3].to_string();
     govern(&cluster, 0, &["remove-validator", &gone]).await;
     govern(&cluster, 1, &["vote", "2"]).await;
     govern(&cluster, 2, &["vote", "2"]).await;
     let enacted = until(cluster.node(0), "three validators", |status| status["validators"] == 3).await;
-    // The state of a block has those who decided it: the new ones stand in the next.
+    // A block's state lists the validators that decided it, so the new set appears in the next block.
     until(cluster.node(0), "another block", |status| status["number"] != enacted["number"]).await;
     let rules = pervade(&["governance", "show", "--rpc", &rpc]);
     assert!(
-        !rules.contains(&gone) && rules.contains("emptyBlockPeriodMs: 5 s (a vote may set 0 s to 1 day)"),
+        !rules.contains(&gone) && rules.contains("emptyBlockPeriodMs: 5 s (allowed range: 0 s to 1 day)"),
         "{rules}"
     );
     let list = pervade(&["governance", "list", "--rpc", &rpc]);
-    assert!(list.contains(&format!("2   {gone} no longer validates\n    enacted")), "{list}");
+    assert!(list.contains(&format!("2   remove validator {gone}\n    enacted")), "{list}");
 }
 
-/// A file of a validator's folder takes another place.
-fn put(from: &Path, to: &Path, names: &[&str]) {
+/// Moves files from one directory to another.
+fn move_files(from: &Path, to: &Path, names: &[&str]) {
     for name in names {
         fs::rename(from.join(name), to.join(Path::new(name).file_name().unwrap())).unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_validators_key_is_rotated_as_the_guide_says() {
-    let folder = tempfile::tempdir().unwrap();
-    // The hardest case: with two, no block is decided without either key.
-    let mut cluster = LocalCluster::create(folder.path(), 2, 200).unwrap();
+async fn rotates_validator_key_as_documented() {
+    let directory = tempfile::tempdir().unwrap();
+    // This is the hardest case, because with two validators every block needs both keys.
+    let mut cluster = LocalCluster::create(directory.path(), 2, 200).unwrap();
     cluster.start_all().await.unwrap();
-    let (own, account) = (cluster.folder(0), cluster.signer(0).unwrap().address());
+    let (own, account) = (cluster.node_dir(0), cluster.signer(0).unwrap().address());
     let (next, old) = (own.join("next"), own.join("old"));
 
     let proposed = govern(&cluster, 0, &["rotate-validator", "--dir", &next.display().to_string()]).await;
-    assert!(proposed.contains("funded") && proposed.contains(&format!("{account} validates")), "{proposed}");
-    let carried = govern(&cluster, 1, &["vote", "1"]).await;
-    assert!(carried.contains("vote 1 --key next/validator.json --password next/password.txt"), "{carried}");
+    assert!(proposed.contains("funded") && proposed.contains(&format!("set validator {account}")), "{proposed}");
+    let approved = govern(&cluster, 1, &["vote", "1"]).await;
+    assert!(approved.contains("vote 1 --key next/validator.json --password next/password.txt"), "{approved}");
     let rpc = cluster.node(0).rpc.url().to_owned();
-    let last = pervade(&with_account(&next, &rpc, &["vote", "1"]).each());
-    assert!(last.contains("the new key decides from now on"), "{last}");
+    let last = pervade(&with_account(&next, &rpc, &["vote", "1"]).as_args());
+    assert!(last.contains("the new key is now active"), "{last}");
 
     cluster.stop(0).await.unwrap();
     fs::create_dir(&old).unwrap();
-    put(&own, &old, &["validator.json", "password.txt", "data/consensus"]);
-    put(&next, &own, &["validator.json", "password.txt"]);
+    move_files(&own, &old, &["validator.json", "password.txt", "data/consensus"]);
+    move_files(&next, &own, &["validator.json", "password.txt"]);
     cluster.start_with(&[0], &["--validator.unsigned"]).await.unwrap();
     let signed = |status: &Value| {
         let own = status["members"].as_array().unwrap().iter().find(|member| member["account"] == json!(account));
@@ -153,45 +155,45 @@ async fn a_validators_key_is_rotated_as_the_guide_says() {
     };
     let status = until(cluster.node(0), "signing", signed).await;
     assert_eq!(status["cluster"]["validator"], json!(account));
-    // The account stays, and votes with its old keystore.
+    // The account is unchanged and still votes with the old keystore.
     let rpc = cluster.node(0).rpc.url().to_owned();
-    pervade(&with_account(&old, &rpc, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).each());
+    pervade(&with_account(&old, &rpc, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).as_args());
 }
 
-/// Adds lines before the first section of a node's settings.
-fn set(folder: &Path, lines: &str) {
-    let file = folder.join("node.toml");
+/// Prepends top-level settings to a node's `node.toml`.
+fn prepend_settings(directory: &Path, lines: &str) {
+    let file = directory.join("node.toml");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, format!("{lines}\n{text}")).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_node_takes_other_settings_at_a_hangup_and_by_command() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 2, 200).unwrap();
+async fn reloads_settings_on_sighup_and_admin_command() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 2, 200).unwrap();
     cluster.start_all().await.unwrap();
-    let (node, own) = (cluster.node(0), cluster.folder(0));
+    let (node, own) = (cluster.node(0), cluster.node_dir(0));
     let socket = own.join("pervade.ipc").display().to_string();
     let admin = |arguments: &[&str]| pervade(&[&["admin"], arguments, &["--ipcpath", &socket]].concat());
     until(node, "connected", |status| status["cluster"]["peers"].as_array().unwrap().len() == 1).await;
     let peers = admin(&["peers"]);
     assert!(peers.contains("trusted") && peers.contains("peers      1"), "{peers}");
 
-    set(&own, "verbosity = 4\ncache = 17");
+    prepend_settings(&own, "verbosity = 4\ncache = 17");
     let hangup = Command::new("kill").args(["-HUP", &node.pid().to_string()]).status().unwrap();
     assert!(hangup.success());
-    let begun = Instant::now();
+    let started = Instant::now();
     while !(node.log().contains("cache: 17 instead of 192") && node.log().contains("verbosity: 4 instead of 3")) {
-        assert!(begun.elapsed() < WAIT, "{}", node.log_tail());
+        assert!(started.elapsed() < WAIT, "{}", node.log_tail());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let reloaded = admin(&["reload"]);
     assert_eq!(reloaded, "to restart cache: 17 instead of 192\n");
 
-    // What is refused changes nothing.
+    // An invalid configuration is rejected and changes nothing.
     let good = fs::read_to_string(own.join("node.toml")).unwrap();
-    set(&own, "cash = 1");
-    assert!(refusal(&["admin", "reload", "--ipcpath", &socket]).contains("unknown field"));
+    prepend_settings(&own, "cash = 1");
+    assert!(run_failing(&["admin", "reload", "--ipcpath", &socket]).contains("unknown field"));
     fs::write(own.join("node.toml"), good.replace("trusted-peers", "bootnodes")).unwrap();
     assert!(admin(&["reload"]).contains("trusted-peers: [] instead of"));
 
@@ -200,28 +202,28 @@ async fn a_running_node_takes_other_settings_at_a_hangup_and_by_command() {
     until(node, "connected again", |status| status["cluster"]["peers"].as_array().unwrap().len() == 1).await;
     admin(&["remove-peer", peer.rsplit('/').next().unwrap()]);
     admin(&["log-level", "warn,pervade_node=debug"]);
-    assert!(refusal(&["admin", "log-level", "loud", "--ipcpath", &socket]).contains("is no level"));
+    assert!(run_failing(&["admin", "log-level", "loud", "--ipcpath", &socket]).contains("is not a log level"));
 }
 
-/// Until something holds of the oldest block that a node has.
-async fn until_oldest(node: &RunningNode, holds: impl Fn(u64) -> bool) {
-    let begun = Instant::now();
+/// Waits until the number of the node's oldest block satisfies `condition`.
+async fn until_oldest(node: &RunningNode, condition: impl Fn(u64) -> bool) {
+    let started = Instant::now();
     loop {
         let capabilities = node.rpc.call("eth_capabilities", json!([])).await.unwrap();
-        if holds(parse_quantity(&capabilities["blocks"]["oldestBlock"]).unwrap().to()) {
+        if condition(parse_quantity(&capabilities["blocks"]["oldestBlock"]).unwrap().to()) {
             return;
         }
-        assert!(begun.elapsed() < WAIT, "{capabilities}\n{}", node.log_tail());
+        assert!(started.elapsed() < WAIT, "{capabilities}\n{}", node.log_tail());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_prunes_old_blocks_and_backfills_them_across_kills() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 1, 10).unwrap();
-    // Quick empty blocks: the latest 256 are never pruned.
-    for file in [cluster.genesis().to_owned(), cluster.folder(0).join("genesis.json")] {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 1, 10).unwrap();
+    // Build empty blocks quickly, because the latest 256 blocks are never pruned.
+    for file in [cluster.genesis().to_owned(), cluster.node_dir(0).join("genesis.json")] {
         let mut genesis: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         genesis["config"]["pervade"]["emptyBlockPeriodMs"] = json!(10);
         fs::write(file, genesis.to_string()).unwrap();
@@ -240,21 +242,21 @@ async fn a_node_prunes_old_blocks_and_backfills_them_across_kills() {
     assert!(follower.stop().await.unwrap().success());
     let follower = RunningNode::start(&with(&[])).await.unwrap();
     let gone = follower.rpc.call("eth_getBlockByNumber", json!([receipt["blockNumber"], true])).await.unwrap_err();
-    assert!(gone.to_string().contains("is not kept"), "{gone}");
+    assert!(gone.to_string().contains("is pruned"), "{gone}");
     assert!(follower.rpc.call("eth_getTransactionReceipt", json!([hash])).await.unwrap().is_null());
     drop(follower);
 
-    let refused = RunningNode::start(&with(&["--backfill=0", "--history.chain=10"])).await.unwrap_err();
-    assert!(refused.to_string().contains("leave one of them out"), "{refused}");
-    for wanted in [number + 5, 1] {
-        let mut follower = RunningNode::start(&with(&[&format!("--backfill={wanted}")])).await.unwrap();
-        until_oldest(&follower, |oldest| oldest == wanted).await;
+    let error = RunningNode::start(&with(&["--backfill=0", "--history.chain=10"])).await.unwrap_err();
+    assert!(error.to_string().contains("remove one of them"), "{error}");
+    for target in [number + 5, 1] {
+        let mut follower = RunningNode::start(&with(&[&format!("--backfill={target}")])).await.unwrap();
+        until_oldest(&follower, |oldest| oldest == target).await;
         follower.kill().unwrap();
     }
     cluster.kill(0).unwrap();
     let follower = cluster.follower("follower").await.unwrap();
     assert_eq!(follower.rpc.call("eth_getTransactionReceipt", json!([hash])).await.unwrap(), receipt);
-    assert!(refusal(&["status", "--rpc", follower.rpc.url(), "--wait", "1s"]).contains("it has no peers"));
+    assert!(run_failing(&["status", "--rpc", follower.rpc.url(), "--wait", "1s"]).contains("it has no peers"));
     assert!(follower.stop().await.unwrap().success());
-    pervade(&["db", "check", "--datadir", folder.path().join("follower").to_str().unwrap()]);
+    pervade(&["datadir", "check", "--datadir", directory.path().join("follower").to_str().unwrap()]);
 }

@@ -1,23 +1,24 @@
-//! Simulated clusters: a share of the seeds, that a seed replays, and that broken builds are caught.
+//! Runs the deterministic cluster simulator on a range of seeds, and checks that it is reproducible and detects
+//! injected bugs.
 use pervade_tests::sim::{Mutant, Report, Trace, oracle::Invariant, run, run_seeds};
 use std::time::Duration;
 
-/// Seeds that every change runs.
+/// The number of seeds in a regular test run.
 const SEEDS: u64 = 250;
-/// A busy machine runs fewer of them.
+/// The time limit in seconds. A busy machine runs fewer seeds.
 const SECONDS_MAX: u64 = 90;
-/// A broken build must be caught within so many seeds.
+/// The number of seeds within which an injected bug must be detected.
 const MUTANT_SEEDS_MAX: u64 = 200;
 
 #[test]
-fn clusters_agree_keep_what_they_acknowledged_and_get_on() {
+fn simulated_clusters_are_safe_durable_and_live() {
     let report = run_seeds(0..SEEDS, None, Some(Duration::from_secs(SECONDS_MAX)));
     println!("{report}");
-    assert!(report.is_good(), "{} seeds failed, never met: {:?}", report.failed, report.missing());
+    assert!(report.is_good(), "{} seeds failed; scenarios never reached: {:?}", report.failed, report.missing());
 }
 
 #[test]
-fn a_seed_replays_to_the_byte() {
+fn same_seed_replays_identically() {
     for seed in [3, 4] {
         let [first, again] = [(); 2].map(|()| run(seed, None, Trace::default()));
         assert_eq!(first.digest, again.digest, "seed {seed}");
@@ -26,28 +27,28 @@ fn a_seed_replays_to_the_byte() {
     }
 }
 
-fn caught(mutant: Mutant) -> Report {
+fn run_mutant(mutant: Mutant) -> Report {
     let report = run_seeds(0..MUTANT_SEEDS_MAX, Some(mutant), None);
     for outcome in &report.failures {
-        let failure = outcome.failure.as_ref().expect("it is a failure");
+        let failure = outcome.failure.as_ref().expect("a failed run has a failure");
         println!("{}: seed {}: {}", mutant.name(), outcome.seed, failure.violation);
     }
     report
 }
 
 #[test]
-fn disks_that_do_not_sync_are_caught() {
-    assert!(caught(Mutant::NoSync).failed > 0);
+fn detects_disks_that_do_not_sync() {
+    assert!(run_mutant(Mutant::NoSync).failed > 0);
 }
 
 #[test]
-fn signatures_that_nobody_checks_are_caught() {
-    assert!(caught(Mutant::SignaturesUnchecked).failed > 0);
+fn detects_unchecked_signatures() {
+    assert!(run_mutant(Mutant::SignaturesUnchecked).failed > 0);
 }
 
 #[test]
-fn one_byzantine_validator_too_many_is_caught_at_a_fork() {
-    let report = caught(Mutant::OneTooMany);
+fn detects_fork_with_too_many_byzantine_validators() {
+    let report = run_mutant(Mutant::OneTooMany);
     let is_fork = |violation: Invariant| violation == Invariant::Agreement;
     assert!(
         report

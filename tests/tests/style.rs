@@ -1,35 +1,34 @@
-//! House style that a compiler does not check.
+//! Checks the style rules that the compiler and clippy do not enforce.
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// A longer file holds more than one idea.
+/// The maximum number of lines per file. A longer file should be split by topic.
 const FILE_LINES_MAX: usize = 500;
-/// Names that say nothing of what is inside.
+/// Module names that do not describe their contents.
 const BANNED_MODULES: [&str; 8] = ["utils", "util", "common", "helpers", "helper", "misc", "shared", "stuff"];
 
-/// Rust sources of the workspace, build outputs aside.
+/// Returns the Rust sources of all crates in the repository, at any depth.
 fn sources() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = Vec::new();
-    for entry in fs::read_dir(root).expect("the workspace can be read") {
-        let folder = entry.expect("an entry").path();
-        if folder.join("Cargo.toml").is_file() {
-            collect(&folder, &mut found);
-        }
-    }
+    collect(&root, false, &mut found);
     assert!(found.len() > 50, "only {} sources found", found.len());
+    for nested in ["sdk/rust", "sdk/light", "rpc/types", "examples", "tests/fuzz"] {
+        assert!(found.iter().any(|path| path.starts_with(root.join(nested))), "no sources found in {nested}");
+    }
     found
 }
 
-fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a folder can be read") {
-        let path = entry.expect("an entry").path();
+/// Collects the Rust files under `directory` that belong to a crate, skipping build outputs and hidden directories.
+fn collect(directory: &Path, in_crate: bool, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).expect("the directory is readable") {
+        let path = entry.expect("the entry is readable").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && !matches!(name.as_str(), "target" | "node_modules") && !name.starts_with('.') {
-            collect(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            collect(&path, in_crate || path.join("Cargo.toml").is_file(), found);
+        } else if in_crate && path.extension().is_some_and(|extension| extension == "rs") {
             found.push(path);
         }
     }
@@ -39,44 +38,47 @@ fn text(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// All that are wrong at once: nobody wants to learn of them one by one.
-fn assert_none(wrong: &[String], rule: &str) {
-    assert!(wrong.is_empty(), "{rule}:\n{}", wrong.join("\n"));
+/// Asserts that there are no violations, and lists all of them otherwise.
+fn assert_none(violations: &[String], rule: &str) {
+    assert!(violations.is_empty(), "{rule}:\n{}", violations.join("\n"));
 }
 
 #[test]
 fn no_file_exceeds_the_line_limit() {
     let lines = |path: PathBuf| (text(&path).lines().count(), path.display().to_string());
     let long = sources().into_iter().map(lines).filter(|(lines, _)| *lines > FILE_LINES_MAX);
-    let wrong: Vec<_> = long.map(|(lines, path)| format!("{path}: {lines} lines")).collect();
-    assert_none(&wrong, &format!("at most {FILE_LINES_MAX} lines a file; split by idea"));
+    let violations: Vec<_> = long.map(|(lines, path)| format!("{path}: {lines} lines")).collect();
+    assert_none(&violations, &format!("files may have at most {FILE_LINES_MAX} lines; split these by topic"));
 }
 
 #[test]
-fn no_module_has_a_name_that_says_nothing() {
+fn no_module_has_a_generic_name() {
     let banned = |path: &&PathBuf| {
-        let folder = path.parent().and_then(Path::file_name);
-        [path.file_stem(), folder].into_iter().flatten().any(|name| BANNED_MODULES.iter().any(|banned| name == *banned))
+        let directory = path.parent().and_then(Path::file_name);
+        [path.file_stem(), directory]
+            .into_iter()
+            .flatten()
+            .any(|name| BANNED_MODULES.iter().any(|banned| name == *banned))
     };
-    let wrong: Vec<_> = sources().iter().filter(banned).map(|path| path.display().to_string()).collect();
-    assert_none(&wrong, "name a module by what it is for");
+    let violations: Vec<_> = sources().iter().filter(banned).map(|path| path.display().to_string()).collect();
+    assert_none(&violations, "name each module after its purpose");
 }
 
 #[test]
-fn every_crate_says_what_it_is_for() {
+fn every_crate_has_a_doc_comment() {
     let undocumented = |path: &&PathBuf| path.ends_with("src/lib.rs") && !text(path).starts_with("//!");
-    let wrong: Vec<_> = sources().iter().filter(undocumented).map(|path| path.display().to_string()).collect();
-    assert_none(&wrong, "a lib.rs begins with what the crate is for");
+    let violations: Vec<_> = sources().iter().filter(undocumented).map(|path| path.display().to_string()).collect();
+    assert_none(&violations, "each lib.rs must start with a doc comment that describes the crate");
 }
 
 #[test]
-fn no_test_is_ignored_and_nothing_is_left_to_do() {
+fn no_ignored_tests_or_unfinished_code() {
     let marks = [concat!("#[ign", "ore"), concat!("to", "do!("), concat!("unimple", "mented!(")];
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for path in sources() {
         let text = text(&path);
         let found = marks.iter().filter(|mark| text.contains(**mark));
-        wrong.extend(found.map(|mark| format!("{}: {mark}", path.display())));
+        violations.extend(found.map(|mark| format!("{}: {mark}", path.display())));
     }
-    assert_none(&wrong, "slow tests have names that begin with slow_; unfinished code stays off this branch");
+    assert_none(&violations, "use a slow_ prefix instead of ignoring a test, and do not merge unfinished code");
 }

@@ -1,51 +1,53 @@
-//! [`BestTransactions`]: the order in which the pool offers its transactions to a block.
+//! Defines [`BestTransactions`], which yields pooled transactions in the order of their inclusion in a block.
 use crate::{PooledTransaction, state::PoolState};
 use parking_lot::Mutex;
 use pervade_evm_ext::{ProposalTransaction, TransactionSource};
 use std::{cmp::Reverse, collections::BinaryHeap, sync::Arc, vec};
 
-/// How many of a sender's transactions are looked up at once: few locks, and little done in vain.
+/// The number of a sender's transactions fetched per lookup. It balances lock acquisitions against unused work.
 const LOOKUP_TRANSACTIONS: usize = 32;
 
-/// The best transactions, one by one: highest tip at the block's base fee first, at one tip the one that came first,
-/// each sender's in nonce order. What the base fee exceeds is not offered, nor what follows it from its sender.
+/// An iterator over the best transactions for a block.
 ///
-/// A heap holds one candidate a sender, so that each costs O(log senders), and no transaction is cloned. The first
-/// candidates are those at the call of `TxPool::best`; a sender's later ones are looked up when their turn
-/// comes, so a replacement or a new arrival in the meantime is offered too.
+/// Transactions are ordered by effective tip, then by arrival, and each sender's transactions are in nonce order. A
+/// transaction whose fee cap is below the base fee is skipped, along with the sender's later transactions.
+///
+/// A heap holds one candidate per sender, so each step takes O(log senders) and clones no transaction. The initial
+/// candidates are fixed when `TxPool::best` is called. Later transactions are fetched on demand, so they include
+/// replacements and new arrivals.
 pub struct BestTransactions {
     pool: Arc<Mutex<PoolState>>,
     base_fee: Option<u64>,
     candidates: BinaryHeap<Candidate>,
-    /// The last one given, whose successor is not a candidate yet.
+    /// The last yielded transaction, whose successor has not been added to the heap yet.
     last: Option<Candidate>,
 }
 
 struct Candidate {
     tip: u128,
     transaction: Arc<PooledTransaction>,
-    /// Successors that were looked up already.
+    /// The successors that have already been fetched.
     following: vec::IntoIter<Arc<PooledTransaction>>,
 }
 
 impl BestTransactions {
     pub(crate) fn new(pool: Arc<Mutex<PoolState>>, base_fee: Option<u64>) -> Self {
         let state = pool.lock();
-        let firsts = state.senders.values().filter_map(|queue| {
+        let first_per_sender = state.senders.values().filter_map(|queue| {
             let transaction = queue.first_executable()?;
             let tip = transaction.effective_tip(base_fee)?;
             Some(Candidate { tip, transaction: transaction.clone(), following: Vec::new().into_iter() })
         });
-        let candidates = firsts.collect();
+        let candidates = first_per_sender.collect();
         drop(state);
         Self { pool, base_fee, candidates, last: None }
     }
 
-    /// Makes the successor of the last one given a candidate.
+    /// Adds the successor of the last yielded transaction to the heap.
     fn advance(&mut self) {
         let Some(Candidate { transaction: last, mut following, .. }) = self.last.take() else { return };
         if following.len() == 0 {
-            following = self.look_up(&last).into_iter();
+            following = self.fetch_successors(&last).into_iter();
         }
         let Some(transaction) = following.next() else { return };
         if let Some(tip) = transaction.effective_tip(self.base_fee) {
@@ -53,11 +55,11 @@ impl BestTransactions {
         }
     }
 
-    fn look_up(&self, last: &PooledTransaction) -> Vec<Arc<PooledTransaction>> {
+    fn fetch_successors(&self, last: &PooledTransaction) -> Vec<Arc<PooledTransaction>> {
         let Some(nonce) = last.nonce.checked_add(1) else { return Vec::new() };
         let state = self.pool.lock();
         let Some(queue) = state.senders.get(&last.sender) else { return Vec::new() };
-        // A head that came in between may have taken the successor: what comes after it is for the next call.
+        // A new head may have included the successor. In that case, leave the rest to the next `TxPool::best` call.
         let found = queue.executable_from(nonce, LOOKUP_TRANSACTIONS);
         found.zip(nonce..).take_while(|(tx, nonce)| tx.nonce == *nonce).map(|(tx, _)| tx.clone()).collect()
     }
@@ -76,7 +78,7 @@ impl TransactionSource for BestTransactions {
         Some(offer)
     }
 
-    fn refuse(&mut self) {
+    fn skip_sender(&mut self) {
         self.last = None;
     }
 }

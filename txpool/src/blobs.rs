@@ -1,8 +1,8 @@
-//! Blob transactions (EIP-4844): they come with their blobs, which are checked, and then let go.
+//! Decodes and verifies EIP-4844 blob transactions.
 //!
-//! A client hands in the transaction inside a list with blobs, commitments and proofs: one proof a blob (EIP-4844), or
-//! one a cell (EIP-7594, with a version byte). The pool keeps the transaction alone, since this node proposes no
-//! blocks of the chains that have blobs.
+//! A client submits the transaction in a list together with its blobs, commitments and proofs. There is one proof per
+//! blob (EIP-4844), or one per cell plus a version byte (EIP-7594). The pool discards the sidecar after verifying it,
+//! because this node never proposes blocks on chains that have blobs.
 use crate::{BLOB_TRANSACTION_BYTES_MAX, PoolError};
 use alloy_consensus::{Signed, TxEip4844, TxEip4844WithSidecar, transaction::RlpEcdsaDecodableTx};
 use alloy_eips::{
@@ -12,17 +12,17 @@ use alloy_eips::{
 };
 use alloy_primitives::B256;
 
-/// What belongs to a blob transaction, and is not part of it.
-pub(crate) struct Blobs {
+/// The sidecar of a blob transaction, with the versioned hashes that it must match.
+pub(crate) struct BlobSidecar {
     versioned_hashes: Vec<B256>,
     sidecar: BlobTransactionSidecarVariant,
 }
 
-/// Reads a blob transaction in its network form, all of `encoded`.
+/// Decodes a blob transaction in its network form, consuming all of `encoded`.
 ///
 /// # Errors
-/// Oversized, no blobs with it, trailing or non-canonical bytes.
-pub(crate) fn decode(encoded: &[u8]) -> Result<(Signed<TxEip4844>, Blobs), PoolError> {
+/// Returns an error if the input is oversized, lacks the sidecar, or has trailing or non-canonical bytes.
+pub(crate) fn decode(encoded: &[u8]) -> Result<(Signed<TxEip4844>, BlobSidecar), PoolError> {
     if encoded.len() > BLOB_TRANSACTION_BYTES_MAX {
         return Err(PoolError::Oversized { bytes: encoded.len(), limit: BLOB_TRANSACTION_BYTES_MAX });
     }
@@ -38,25 +38,26 @@ pub(crate) fn decode(encoded: &[u8]) -> Result<(Signed<TxEip4844>, Blobs), PoolE
     }
     let signature = *signed.signature();
     let (transaction, sidecar) = signed.strip_signature().into_parts();
-    let blobs = Blobs { versioned_hashes: transaction.blob_versioned_hashes.clone(), sidecar };
+    let blobs = BlobSidecar { versioned_hashes: transaction.blob_versioned_hashes.clone(), sidecar };
     Ok((Signed::new_unhashed(transaction, signature), blobs))
 }
 
-/// The list begins with a list (the transaction), not with a number (its chain id).
+/// Returns whether the list starts with a nested list (the transaction) instead of a number (its chain ID).
 fn is_network_form(list: &[u8]) -> bool {
     let mut fields = list;
     alloy_rlp::Header::decode_bytes(&mut fields, true)
         .is_ok_and(|fields| fields.first().is_some_and(|byte| *byte >= alloy_rlp::EMPTY_LIST_CODE))
 }
 
-impl Blobs {
-    /// Checks number, hashes, commitments and proofs. Takes milliseconds a blob: do all that is cheaper first.
+impl BlobSidecar {
+    /// Verifies the blob count, hashes, commitments and proofs. This takes milliseconds per blob, so call it after all
+    /// cheaper checks.
     ///
     /// # Errors
-    /// [`PoolError::TooManyBlobs`], [`PoolError::InvalidBlobs`].
+    /// Returns [`PoolError::TooManyBlobs`] or [`PoolError::InvalidBlobs`].
     pub(crate) fn check(&self) -> Result<(), PoolError> {
         let (count, limit) = (self.versioned_hashes.len(), MAX_BLOBS_PER_TX_FUSAKA as usize);
-        // Osaka's limit in every fork, as in geth's pool.
+        // Like geth's pool, apply Osaka's limit in every fork.
         if count > limit {
             return Err(PoolError::TooManyBlobs { count, limit });
         }

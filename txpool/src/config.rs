@@ -1,36 +1,37 @@
-//! Limits of the pool.
+//! The pool's limits and configuration.
 
-/// Largest encoded transaction, bytes (geth's limit: four slots of 32 KiB).
+/// The maximum size of an encoded transaction, in bytes. It equals geth's limit of four 32 KiB slots.
 pub const TRANSACTION_BYTES_MAX: usize = 128 * 1024;
 
-/// Largest encoded blob transaction with its blobs, bytes (geth's limit): six blobs of 128 KiB and their proofs fit.
+/// The maximum size of an encoded blob transaction with its sidecar, in bytes. It equals geth's limit, and fits six 128
+/// KiB blobs with their proofs.
 pub const BLOB_TRANSACTION_BYTES_MAX: usize = 1024 * 1024;
 
-/// Largest lifetime a configuration may ask for, seconds: a year. Keeps additions to clocks far from overflow.
+/// The maximum configurable lifetime, in seconds (one year). It prevents overflow in time arithmetic.
 pub const QUEUED_LIFETIME_S_MAX: u64 = 365 * 24 * 3600;
 
-/// What an operator may turn.
+/// The operator-configurable pool settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolConfig {
-    /// Transactions of one sender.
+    /// The maximum number of transactions per sender.
     pub sender_transactions_max: usize,
-    /// Transactions in all.
+    /// The maximum total number of transactions.
     pub transactions_max: usize,
-    /// Encoded bytes of all transactions. One sender has at most a sixteenth.
+    /// The maximum total encoded size, in bytes. One sender may use up to one sixteenth of it.
     pub bytes_max: usize,
-    /// Percent by which a replacement must raise both fee fields.
+    /// The percentage by which a replacement must raise both fee fields.
     pub price_bump_percent: u64,
-    /// Seconds a transaction may wait behind a nonce gap, for a balance that covers it, or for a lower base fee.
+    /// The time, in seconds, that a transaction may wait for a nonce gap to close, for funds or for a lower base fee.
     pub queued_lifetime_s: u64,
-    /// Least tip, wei.
+    /// The minimum tip, in wei per gas.
     pub min_tip: u128,
-    /// Whether legacy transactions without a chain id (EIP-155) are taken.
+    /// Whether to accept legacy transactions without a chain ID (EIP-155).
     pub unprotected: bool,
 }
 
 impl Default for PoolConfig {
-    /// Room for a few hundred busy senders. A pooled transfer takes some 700 bytes of memory, so a full pool of
-    /// transfers stays near 140 MB, and one of large transactions near 200 MB.
+    /// Returns limits that suit a few hundred busy senders. A pooled transfer takes about 700 bytes, so a full pool
+    /// uses about 140 MB with transfers and about 200 MB with large transactions.
     fn default() -> Self {
         Self {
             sender_transactions_max: 4_096,

@@ -1,28 +1,28 @@
-//! What the pool holds, as clients ask for it.
+//! Snapshots of the pool's contents for RPC clients.
 use crate::PooledTransaction;
 use alloy_primitives::Address;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Counts.
+/// The number of pending and queued transactions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolStatus {
-    /// Executable now.
+    /// The number of executable transactions.
     pub pending: usize,
-    /// Behind a nonce gap, or not payable yet.
+    /// The number of transactions that are behind a nonce gap or not covered by the sender's balance.
     pub queued: usize,
 }
 
 /// All transactions by sender and nonce, for `txpool_content`.
 #[derive(Debug, Clone, Default)]
 pub struct PoolContent {
-    /// Executable.
+    /// The executable transactions.
     pub pending: BTreeMap<Address, BTreeMap<u64, Arc<PooledTransaction>>>,
-    /// Not yet.
+    /// The transactions that are not executable yet.
     pub queued: BTreeMap<Address, BTreeMap<u64, Arc<PooledTransaction>>>,
 }
 
 impl PoolContent {
-    /// Of transactions, each with whether it is executable.
+    /// Groups transactions, each paired with whether it is executable.
     pub(crate) fn new(transactions: Vec<(Arc<PooledTransaction>, bool)>) -> Self {
         let mut content = Self::default();
         for (transaction, is_executable) in transactions {

@@ -1,240 +1,242 @@
-//! Errors of this crate.
+//! The error type of this crate.
 use alloy_primitives::{Address, U256};
 use pervade_storage::StorageError;
 use std::{io, path::PathBuf, sync::Arc};
 
-/// Why a transaction is refused, or why the pool stopped. Display strings are geth's where geth has one.
+/// A transaction rejection or a fatal pool error. The messages match geth's wherever geth has an equivalent.
 #[derive(Debug, thiserror::Error)]
 pub enum PoolError {
-    /// The pool already has it.
+    /// The transaction is already in the pool.
     #[error("already known")]
     AlreadyKnown,
-    /// Nothing follows the type byte (EIP-2718).
+    /// The input is empty or ends after the type byte (EIP-2718).
     #[error("typed transaction too short")]
     TooShort,
-    /// The encoding is not a transaction's.
+    /// The input is not a valid transaction encoding.
     #[error("rlp: {reason}")]
     Encoding {
-        /// What is wrong with it.
+        /// The decoding error.
         reason: String,
     },
-    /// Not one of the types that the next block takes.
+    /// The transaction type is not valid in the next block.
     #[error("transaction type not supported{detail}")]
     TypeNotSupported {
-        /// Empty, or `": "` and the reason.
+        /// Either empty, or `": "` followed by the reason.
         detail: String,
     },
-    /// Larger than [`TRANSACTION_BYTES_MAX`](crate::TRANSACTION_BYTES_MAX).
+    /// The transaction exceeds [`TRANSACTION_BYTES_MAX`](crate::TRANSACTION_BYTES_MAX).
     #[error("oversized data: transaction size {bytes}, limit {limit}")]
     Oversized {
-        /// Encoded size.
+        /// The encoded size, in bytes.
         bytes: usize,
-        /// The limit.
+        /// The maximum size, in bytes.
         limit: usize,
     },
-    /// A blob transaction came without its blobs (EIP-4844, networking).
+    /// A blob transaction was submitted without its sidecar (EIP-4844).
     #[error("missing sidecar in blob transaction")]
     BlobsMissing,
-    /// A blob transaction must have at least one blob (EIP-4844).
+    /// A blob transaction has no blobs (EIP-4844).
     #[error("blobless blob transaction")]
     NoBlobs,
-    /// More blobs than a transaction may have (EIP-7594).
+    /// The transaction has too many blobs (EIP-7594).
     #[error("too many blobs in transaction: have {count}, permitted {limit}")]
     TooManyBlobs {
-        /// The transaction's.
+        /// The number of blobs in the transaction.
         count: usize,
-        /// The limit.
+        /// The maximum number of blobs.
         limit: usize,
     },
-    /// The blobs are not those that the transaction names.
+    /// The sidecar does not match the transaction's versioned hashes, or its proofs are invalid.
     #[error("invalid blobs: {reason}")]
     InvalidBlobs {
-        /// What is wrong with them.
+        /// The verification error.
         reason: String,
     },
-    /// A blob transaction offers nothing for its blobs.
+    /// A blob transaction has a blob fee cap of zero.
     #[error("transaction gas price below minimum: blob fee cap 0, minimum needed 1")]
     BlobFeeTooLow,
-    /// A legacy transaction without a chain id (EIP-155).
+    /// A legacy transaction has no chain ID (EIP-155).
     #[error("only replay-protected (EIP-155) transactions allowed over RPC")]
     Unprotected,
-    /// Signed for another chain.
+    /// The transaction was signed for another chain.
     #[error("invalid sender: invalid chain id for signer: have {found} want {expected}")]
     ChainId {
-        /// The transaction's.
+        /// The transaction's chain ID.
         found: u64,
-        /// The chain's.
+        /// This chain's ID.
         expected: u64,
     },
-    /// The signature does not recover.
+    /// The signature is invalid.
     #[error("invalid sender: invalid transaction v, r, s values")]
     Signature,
-    /// The sender is the account whose key everybody knows.
+    /// The sender is the system account, whose private key is public.
     #[error("invalid sender: {sender} is the system account")]
     SystemAccount {
         /// The sender.
         sender: Address,
     },
-    /// The chain has permissions, and the sender lacks one.
-    #[error("invalid sender: {sender} may not {missing}; validators give permissions by vote")]
+    /// The sender lacks a permission that the chain requires.
+    #[error("invalid sender: {sender} may not {missing}; validators grant permissions by vote")]
     NotPermitted {
         /// The sender.
         sender: Address,
-        /// What it would need to be allowed.
+        /// The action that is not permitted.
         missing: &'static str,
     },
-    /// The sender is a contract (EIP-3607; delegations of EIP-7702 are allowed).
+    /// The sender is a contract (EIP-3607). Accounts with an EIP-7702 delegation are allowed.
     #[error("sender not an eoa: address {sender}, len(code): {code_bytes}")]
     SenderHasCode {
         /// The sender.
         sender: Address,
-        /// Size of its code.
+        /// The size of the sender's code, in bytes.
         code_bytes: usize,
     },
-    /// The nonce was used.
+    /// The nonce has already been used.
     #[error("nonce too low: next nonce {next}, tx nonce {nonce}")]
     NonceTooLow {
-        /// The sender's next.
+        /// The sender's next nonce.
         next: u64,
-        /// The transaction's.
+        /// The transaction's nonce.
         nonce: u64,
     },
     /// The nonce is 2^64-1 (EIP-2681).
     #[error("nonce has max value")]
     NonceMax,
-    /// Creation code above EIP-3860's limit.
+    /// The init code exceeds the EIP-3860 limit.
     #[error("max initcode size exceeded: code size {bytes}, limit {limit}")]
     InitcodeSize {
-        /// Size of the code.
+        /// The size of the init code, in bytes.
         bytes: usize,
-        /// The limit.
+        /// The maximum size, in bytes.
         limit: usize,
     },
-    /// More gas than a transaction may have (EIP-7825).
+    /// The gas limit exceeds the per-transaction cap (EIP-7825).
     #[error("transaction gas limit too high (cap: {cap}, tx: {gas})")]
     GasLimitTooHigh {
-        /// The limit.
+        /// The maximum gas limit.
         cap: u64,
-        /// The transaction's.
+        /// The transaction's gas limit.
         gas: u64,
     },
-    /// More gas than a block has.
+    /// The gas limit exceeds the block gas limit.
     #[error("exceeds block gas limit")]
     ExceedsBlockGasLimit,
-    /// EIP-1559.
+    /// The tip cap exceeds the fee cap (EIP-1559).
     #[error("max priority fee per gas higher than max fee per gas")]
     TipAboveFeeCap,
-    /// Less gas than the transaction costs before it runs.
+    /// The gas limit is below the intrinsic gas.
     #[error("intrinsic gas too low: gas {gas}, minimum needed {needed}")]
     IntrinsicGas {
-        /// The transaction's.
+        /// The transaction's gas limit.
         gas: u64,
-        /// The least.
+        /// The intrinsic gas.
         needed: u64,
     },
-    /// Less gas than its calldata costs (EIP-7623).
+    /// The gas limit is below the calldata floor (EIP-7623).
     #[error("insufficient gas for floor data gas cost: gas {gas}, minimum needed {needed}")]
     FloorGas {
-        /// The transaction's.
+        /// The transaction's gas limit.
         gas: u64,
-        /// The least.
+        /// The floor gas.
         needed: u64,
     },
     /// The tip is below this node's minimum.
     #[error("transaction gas price below minimum: gas tip cap {tip}, minimum needed {needed}")]
     TipTooLow {
-        /// The transaction's, wei.
+        /// The transaction's tip, in wei per gas.
         tip: u128,
-        /// The least, wei.
+        /// The minimum tip, in wei per gas.
         needed: u128,
     },
-    /// EIP-7702 asks for at least one.
+    /// An EIP-7702 transaction has no authorizations.
     #[error("set code tx must have at least one authorization tuple")]
     NoAuthorizations,
     /// The balance does not cover this transaction.
     #[error("insufficient funds for gas * price + value: balance {balance}, tx cost {cost}, overshot {}", .cost.saturating_sub(*.balance))]
     InsufficientFunds {
-        /// The sender's, wei.
+        /// The sender's balance, in wei.
         balance: U256,
-        /// Gas limit times fee cap, and value.
+        /// The gas limit times the fee cap, plus the value.
         cost: U256,
     },
-    /// The balance does not cover this transaction and those before it.
+    /// The balance does not cover this transaction together with the sender's earlier ones.
     #[error("insufficient funds for gas * price + value: balance {balance}, queued cost {queued}, tx {} {cost}, overshot {}", if *.replaces { "bumped" } else { "cost" }, .queued.saturating_add(*.cost).saturating_sub(*.balance))]
     Overdraft {
-        /// The sender's, wei.
+        /// The sender's balance, in wei.
         balance: U256,
-        /// Cost of the sender's executable transactions.
+        /// The total cost of the sender's executable transactions.
         queued: U256,
-        /// What this one adds.
+        /// The additional cost of this transaction.
         cost: U256,
-        /// It takes the place of another.
+        /// Whether this transaction replaces another one.
         replaces: bool,
     },
-    /// A replacement must pay more in both fee fields.
+    /// A replacement does not raise both fee fields enough.
     #[error("replacement transaction underpriced")]
     ReplacementUnderpriced,
-    /// The pool is full and this one pays no more than the cheapest.
+    /// The pool is full, and the transaction does not outbid the cheapest one.
     #[error("transaction underpriced")]
     Underpriced,
-    /// The sender has as many as one may have.
+    /// The sender has reached its per-account limit.
     #[error("account limit exceeded: pooled {pooled} txs")]
     AccountLimit {
-        /// How many it has.
+        /// The number of the sender's transactions in the pool.
         pooled: usize,
     },
-    /// The state could not be read: not the transaction's fault.
+    /// The state could not be read. This does not indicate an invalid transaction.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The journal could not be read, written or synced. The pool takes nothing any more, and the node must stop.
+    /// The journal could not be read, written or synced. The pool rejects all further transactions, and the node must
+    /// stop.
     #[error("transaction journal {}: cannot {action}: {source}", .path.display())]
     Journal {
-        /// The file.
+        /// The path of the journal.
         path: PathBuf,
-        /// What failed.
+        /// The operation that failed.
         action: &'static str,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
-    /// The journal is not readable as one: no crash leaves such a file.
+    /// The journal is corrupt in a way that a crash cannot cause.
     #[error(
-        "transaction journal {}: damaged at byte {offset}: {reason}; restore the file, or move it away to start without the transactions in it",
+        "transaction journal {}: corrupt at byte {offset}: {reason}; restore the file, or move it away to start \
+         without its transactions",
         .path.display()
     )]
-    JournalDamaged {
-        /// The file.
+    JournalCorrupt {
+        /// The path of the journal.
         path: PathBuf,
-        /// Where.
+        /// The byte offset of the corruption.
         offset: u64,
-        /// What is wrong there.
+        /// A description of the corruption.
         reason: &'static str,
     },
-    /// The journal was written by a newer program.
-    #[error("transaction journal {}: format {found} is newer than {supported}, the newest this program reads", .path.display())]
+    /// The journal was written by a newer version.
+    #[error("transaction journal {}: format {found} is newer than the supported format {supported}; upgrade pervade", .path.display())]
     JournalVersion {
-        /// The file.
+        /// The path of the journal.
         path: PathBuf,
-        /// Its format.
+        /// The format version of the file.
         found: u32,
-        /// What this program writes.
+        /// The format version that this program writes.
         supported: u32,
     },
 }
 
 impl PoolError {
-    /// The node itself is at fault and must stop: a failed write or read, not a transaction.
+    /// Returns whether this is an I/O or data error that must stop the node, as opposed to a rejected transaction.
     pub fn is_fatal(&self) -> bool {
         matches!(
             self,
-            Self::Storage(_) | Self::Journal { .. } | Self::JournalDamaged { .. } | Self::JournalVersion { .. }
+            Self::Storage(_) | Self::Journal { .. } | Self::JournalCorrupt { .. } | Self::JournalVersion { .. }
         )
     }
 
     pub(crate) fn no_blob_transactions() -> Self {
-        Self::TypeNotSupported { detail: ": this network takes no blob transactions".into() }
+        Self::TypeNotSupported { detail: ": this network does not accept blob transactions".into() }
     }
 
-    /// The same journal failure, for one more caller that waited for it.
+    /// Creates a journal I/O error.
     pub(crate) fn journal(path: &std::path::Path, action: &'static str, source: io::Error) -> Self {
         Self::Journal { path: path.to_owned(), action, source: Arc::new(source) }
     }

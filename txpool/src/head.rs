@@ -1,4 +1,4 @@
-//! What the pool reads of the chain: senders at the head, and the rules of the block after it.
+//! The pool's view of the chain: sender accounts at the head, and the rules of the next block.
 use crate::{PoolConfig, PoolError, rules::NextBlockRules, sender::SenderAccount, state::AccountAt};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, hex};
@@ -11,51 +11,51 @@ use std::{
 };
 use tracing::warn;
 
-/// Code of an account that delegates to another (EIP-7702) begins so. Such an account may send.
+/// The code prefix of an account with an EIP-7702 delegation. Such an account may send transactions.
 const DELEGATION_PREFIX: [u8; 3] = hex!("ef0100");
-/// Size of such code: prefix and address.
+/// The size of a delegation's code: the prefix and an address.
 const DELEGATION_BYTES: usize = 23;
 
-/// The chain as the pool sees it. [`StoredChain`] in production; tests have their own.
-pub(crate) trait Chain: Send + Sync {
-    /// The account at the newest block, and that block's number.
+/// The pool's interface to the chain. Production uses [`StoredChain`], and tests use a mock.
+pub(crate) trait PoolChain: Send + Sync {
+    /// Returns the sender's account at the latest block, with that block's number.
     ///
     /// # Errors
-    /// [`PoolError::SenderHasCode`], [`PoolError::Storage`].
+    /// Returns [`PoolError::SenderHasCode`] or [`PoolError::Storage`].
     fn sender(&self, address: &Address) -> Result<AccountAt, PoolError>;
 
-    /// What the head's state says of an account, as a sender; `None`: it cannot send, it is a contract.
+    /// Converts an account at the head to a sender, or returns `None` if it is a contract.
     fn as_sender(&self, address: &Address, account: Option<&Account>) -> Option<SenderAccount>;
 
-    /// What an account may do in the next block: bits `PERMISSION_…` of the chain's parameters.
+    /// Returns an account's `PERMISSION_*` bits for the next block.
     ///
     /// # Errors
-    /// [`PoolError::Storage`].
+    /// Returns [`PoolError::Storage`] if the state cannot be read.
     fn permissions(&self, _address: &Address) -> Result<u8, PoolError> {
         Ok(PERMISSIONS_ALL)
     }
 
-    /// The rules of the block after `head`.
+    /// Returns the rules of the block after `head`.
     fn rules_after(&self, head: &Header, total_difficulty: U256) -> NextBlockRules;
 }
 
-/// A chain on disk.
+/// A [`PoolChain`] backed by [`Storage`].
 pub(crate) struct StoredChain {
     pub(crate) spec: Arc<ChainSpec>,
     pub(crate) storage: Storage,
-    /// Wei per gas.
+    /// The minimum tip, in wei per gas.
     pub(crate) min_tip: u128,
-    /// Transactions without a chain id are taken.
-    pub(crate) takes_unprotected: bool,
+    /// Whether transactions without a chain ID are accepted.
+    pub(crate) accepts_unprotected: bool,
 }
 
 impl StoredChain {
     pub(crate) fn new(spec: Arc<ChainSpec>, storage: Storage, config: &PoolConfig) -> Self {
-        Self { spec, storage, min_tip: config.min_tip, takes_unprotected: config.unprotected }
+        Self { spec, storage, min_tip: config.min_tip, accepts_unprotected: config.unprotected }
     }
 }
 
-impl Chain for StoredChain {
+impl PoolChain for StoredChain {
     fn sender(&self, address: &Address) -> Result<AccountAt, PoolError> {
         let view = self.storage.latest_view();
         let account = sender_account(|| view.clone(), address, view.account(address)?.as_ref())?;
@@ -67,8 +67,8 @@ impl Chain for StoredChain {
             Ok(account) => Some(account),
             Err(PoolError::SenderHasCode { .. }) => None,
             Err(error) => {
-                // Storage that cannot be read stops the node. Until then, execution knows whether this may send.
-                warn!(%address, %error, "cannot read a sender's code");
+                // A storage error will stop the node. Until then, execution still rejects contract senders.
+                warn!(%address, %error, "failed to read sender code");
                 account.map(|account| SenderAccount { nonce: account.nonce, balance: account.balance })
             }
         }
@@ -83,20 +83,20 @@ impl Chain for StoredChain {
     }
 
     fn rules_after(&self, head: &Header, total_difficulty: U256) -> NextBlockRules {
-        // A block is made no earlier than now, which may be past a fork's time.
+        // The next block's timestamp is at least the current time, which may be past a fork's activation.
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs());
         let mut rules = NextBlockRules::after(&self.spec, head, total_difficulty, now_s);
         let next = head.number.saturating_add(1);
         match governance::transaction_gas_limit(&self.spec, self.storage.latest_view(), next) {
             Ok(limit) => rules.transaction_gas_limit = limit,
-            // Storage that cannot be read stops the node.
-            Err(error) => warn!(%error, "cannot read the chain's settings"),
+            // A storage error will stop the node, so the genesis limit suffices until then.
+            Err(error) => warn!(%error, "failed to read the transaction gas limit"),
         }
-        NextBlockRules { min_tip: self.min_tip, takes_unprotected: self.takes_unprotected, ..rules }
+        NextBlockRules { min_tip: self.min_tip, accepts_unprotected: self.accepts_unprotected, ..rules }
     }
 }
 
-/// The account as a sender; one that does not exist may send too, if it needs no balance.
+/// Converts an account to a sender. A nonexistent account can send transactions that need no balance.
 fn sender_account<S: StateReader>(
     state: impl FnOnce() -> S,
     address: &Address,

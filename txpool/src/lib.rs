@@ -1,29 +1,33 @@
-//! Transactions that wait for a block.
+//! The transaction pool (mempool), which holds transactions until they are included in a block.
 //!
 //! ```text
 //!  encoded bytes                                              best(base fee) ─▶ proposer
-//!       │ decode, hash         rules: as the next block             ▲
+//!       │ decode, hash    rules of the next block                   ▲
 //!       ▼                                                           │
-//!  ┌─────────┐   ┌───────┐   ┌────────┐   ┌───────────────────────────┐
+//!  ┌─────────┐   ┌───────┐   ┌────────┐   ┌────────────────────────────┐
 //!  │ decode  │ ─▶│ rules │ ─▶│ recover│ ─▶│ state: by sender and nonce │◀─ on_block(block)
-//!  └─────────┘   └───────┘   └────────┘   └───────────────────────────┘
+//!  └─────────┘   └───────┘   └────────┘   └────────────────────────────┘
 //!                                                  │ accepted
 //!                                                  ▼
-//!                              journal: one write and one sync for all that wait ─▶ hash to the client
+//!                              journal: one write and sync for all waiting callers ─▶ hash to the client
 //! ```
 //!
 //! # Invariants
-//! - A hash is answered only when the transaction is on disk, and it is there until a durable block includes it, it is
-//!   replaced, refused by the proposer, expired behind a gap or below the base fee, or evicted by better-paying ones.
-//! - A transaction is decoded, hashed and its sender recovered once, outside the pool's lock. Blocks share that recovery:
-//!   see [`TxPool::recover_sender`].
-//! - Of each sender, the executable ones are a run of nonces from its account's nonce whose costs its balance covers.
-//! - Count and encoded bytes never exceed their limits.
-//! - A journal that cannot be written stops the pool: see [`TxPool::failure`].
 //!
-//! # What it does not do
-//! Gossip; blob transactions; geth's limit of one transaction for accounts with a delegation (a block that empties
-//! such an account makes its transactions wait here). Blocks are final, so nothing ever comes back from one.
+//! - A hash is only returned once the transaction is durable. The transaction stays in the journal until it is included
+//!   in a durable block, replaced, rejected by the proposer, expired or evicted.
+//! - Decoding, hashing and sender recovery happen once per transaction, outside the pool's lock. Block validation
+//!   shares the recovered senders through [`TxPool::recover_sender`].
+//! - A sender's executable transactions have consecutive nonces, starting at the account's nonce, and its balance
+//!   covers their total cost.
+//! - The number and total size of the transactions never exceed their limits.
+//! - A journal write failure stops the pool. See [`TxPool::failure`].
+//!
+//! # Non-goals
+//!
+//! The pool does not gossip transactions or retain EIP-4844 sidecars. It does not handle reorganizations, because
+//! blocks are final. Unlike geth, it does not limit accounts with a delegation to one transaction; if a block drains
+//! such an account, its transactions are queued.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 mod best;
 mod blobs;

@@ -1,12 +1,12 @@
-//! [`TxPool`]: the pool's public face. Locks, clock, disk and waiting are here; the rules are elsewhere.
+//! Defines [`TxPool`], the public API. It adds locking, time and journaling to the pure pool state.
 use crate::{
     BestTransactions, PoolConfig, PoolContent, PoolError, PoolStatus, PooledTransaction, QUEUED_LIFETIME_S_MAX,
-    head::{Chain, StoredChain},
+    head::{PoolChain, StoredChain},
     journal::{Journal, JournalEntry, JournalFile, JournalWriter, LiveTransactions, MemoryJournal, Ticket, Urgency},
     recovery::{SenderCache, recover},
     rules::NextBlockRules,
-    state::{Insertion, Origin, PoolState},
-    transaction::{Received, decode, receive},
+    state::{Insertion, InsertionOrigin, PoolState},
+    transaction::{DecodedSubmission, decode, decode_submission},
 };
 use alloy_eips::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes};
@@ -16,20 +16,20 @@ use pervade_evm_ext::governance::missing_permission;
 use pervade_storage::{Account, ExecutedBlock, Storage, Transaction};
 use std::{
     path::Path,
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 use tokio::sync::{Notify, broadcast};
 use tracing::{debug, info};
 
-/// The journal's name in its directory.
+/// The file name of the journal.
 const JOURNAL_FILE: &str = "transactions.journal";
-/// Events that a slow subscriber may be behind.
+/// The maximum number of events by which a subscriber may lag.
 const PENDING_EVENTS_MAX: usize = 4_096;
-/// Expired transactions are looked for no more often than this.
+/// The minimum interval between scans for expired transactions.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The pool. Clones share it.
+/// A handle to the transaction pool. Clones share the same pool, and dropping the last one joins the journal thread.
 #[derive(Clone)]
 pub struct TxPool {
     inner: Arc<PoolInner>,
@@ -37,23 +37,23 @@ pub struct TxPool {
 
 pub(crate) struct PoolInner {
     state: Arc<Mutex<PoolState>>,
-    chain: Box<dyn Chain>,
+    chain: Box<dyn PoolChain>,
     senders: SenderCache,
-    /// A matter of the chain, not of the block.
-    takes_blobs: bool,
+    /// Whether the chain accepts blob transactions, which does not change between blocks.
+    accepts_blobs: bool,
     events: broadcast::Sender<PooledTransaction>,
-    offers: Notify,
+    includable: Notify,
     expired_at: Mutex<Instant>,
-    /// Set once, right after the pool itself is made: the journal's thread refers to the pool.
-    journal: OnceLock<Journal>,
+    journal: Journal,
 }
 
 impl TxPool {
-    /// Opens the journal in `dir` (created if missing) and takes its transactions back: those that are in a block or
-    /// that the next block would refuse are dropped.
+    /// Opens or creates the journal in `dir` and restores its transactions, except for those that have been included or
+    /// are invalid in the next block.
     ///
     /// # Errors
-    /// [`PoolError::Journal`], [`PoolError::JournalDamaged`], [`PoolError::JournalVersion`], [`PoolError::Storage`].
+    /// Returns [`PoolError::Journal`], [`PoolError::JournalCorrupt`], [`PoolError::JournalVersion`] or
+    /// [`PoolError::Storage`].
     pub fn open(dir: &Path, spec: Arc<ChainSpec>, storage: Storage, config: PoolConfig) -> Result<Self, PoolError> {
         let head = storage.head();
         let total_difficulty = storage.total_difficulty(head.number())?.unwrap_or_default();
@@ -62,10 +62,10 @@ impl TxPool {
         Self::restore(dir, Box::new(chain), rules, head.number(), config)
     }
 
-    /// A pool on block `head`, with what the journal in `dir` has.
+    /// Creates a pool on top of block `head` from the journal in `dir`.
     pub(crate) fn restore(
         dir: &Path,
-        chain: Box<dyn Chain>,
+        chain: Box<dyn PoolChain>,
         rules: NextBlockRules,
         head: u64,
         mut config: PoolConfig,
@@ -73,25 +73,25 @@ impl TxPool {
         config.queued_lifetime_s = config.queued_lifetime_s.min(QUEUED_LIFETIME_S_MAX);
         let mut state = PoolState::new(config, Arc::new(rules), head);
         let path = dir.join(JOURNAL_FILE);
-        std::fs::create_dir_all(dir).map_err(|error| PoolError::journal(&path, "create its directory", error))?;
+        std::fs::create_dir_all(dir).map_err(|error| PoolError::journal(&path, "create the directory", error))?;
         let file = read_journal(&path, &mut state, &*chain)?;
         state.trim();
         Self::start(chain, state, file)
     }
 
-    /// Starts the journal's thread.
-    pub(crate) fn start(chain: Box<dyn Chain>, state: PoolState, file: JournalFile) -> Result<Self, PoolError> {
-        let inner = PoolInner::new(chain, state);
-        let live: Weak<PoolInner> = Arc::downgrade(&inner);
-        let _ = inner.journal.set(Journal::File(JournalWriter::start(file, live)?));
-        inner.journal_dropped(&mut inner.state.lock());
-        Ok(Self { inner })
+    /// Starts the journal thread and creates the pool.
+    pub(crate) fn start(chain: Box<dyn PoolChain>, state: PoolState, file: JournalFile) -> Result<Self, PoolError> {
+        let state = Arc::new(Mutex::new(state));
+        // The thread only sees the state, so it never keeps the chain's database open.
+        let live: Weak<Mutex<PoolState>> = Arc::downgrade(&state);
+        let journal = Journal::File(JournalWriter::start(file, live)?);
+        Ok(Self { inner: PoolInner::new(chain, state, journal) })
     }
 
-    /// Like [`Self::open`] on a journal in memory, for simulations: without file and thread. [`Self::durable`] syncs it.
+    /// Like [`Self::open`], but with an in-memory journal for simulations. [`Self::durable`] syncs that journal.
     ///
     /// # Errors
-    /// [`PoolError::Storage`].
+    /// Returns [`PoolError::Storage`] if the state cannot be read.
     pub fn open_in_memory(
         journal: &MemoryJournal,
         spec: Arc<ChainSpec>,
@@ -110,60 +110,59 @@ impl TxPool {
             }
         }
         state.trim();
-        let inner = PoolInner::new(Box::new(chain), state);
-        let _ = inner.journal.set(Journal::Memory(journal.clone()));
-        inner.journal_dropped(&mut inner.state.lock());
-        Ok(Self { inner })
+        let journal = Journal::Memory(journal.clone());
+        Ok(Self { inner: PoolInner::new(Box::new(chain), Arc::new(Mutex::new(state)), journal) })
     }
 
-    /// Decodes, validates against the head, and adds an EIP-2718 encoded transaction (one with blobs in its network
-    /// form, EIP-4844). When the future is done with
-    /// `Ok`, the journal has it on disk. Concurrent calls share one sync: whoever has many transactions must not
-    /// wait for one before handing in the next (see [`Self::submit_all`]).
+    /// Decodes, validates and adds an EIP-2718 encoded transaction, and returns its hash once it is durable.
+    ///
+    /// A blob transaction must be in its network form (EIP-4844). Concurrent calls share one sync, so callers with many
+    /// transactions should submit them concurrently or use [`Self::submit_all`].
     ///
     /// # Errors
-    /// Why it is refused, in geth's words; [`PoolError::is_fatal`] ones stop the pool.
+    /// Returns the reason for the rejection, with geth's wording. A fatal error ([`PoolError::is_fatal`]) stops the
+    /// pool.
     pub async fn submit(&self, encoded: Bytes) -> Result<B256, PoolError> {
         let (hash, ticket) = self.admit(&encoded)?;
         self.durable(ticket).await?;
         Ok(hash)
     }
 
-    /// [`Self::submit`] for many: in order, each with its own answer, and one wait for all.
+    /// Submits several transactions in order, waits once for all of them, and returns a result for each.
     pub async fn submit_all(&self, encoded: Vec<Bytes>) -> Vec<Result<B256, PoolError>> {
         let admitted: Vec<_> = encoded.iter().map(|encoded| self.admit(encoded)).collect();
-        let mut answers = Vec::with_capacity(admitted.len());
+        let mut results = Vec::with_capacity(admitted.len());
         for result in admitted {
-            answers.push(match result {
+            results.push(match result {
                 Ok((hash, ticket)) => self.durable(ticket).await.map(|()| hash),
                 Err(error) => Err(error),
             });
         }
-        answers
+        results
     }
 
-    /// First half of [`Self::submit`], without waiting: the transaction is in the pool, but must not be acknowledged
-    /// before [`Self::durable`] is done.
+    /// Adds a transaction without waiting for the journal. The caller must not acknowledge it until [`Self::durable`]
+    /// completes.
     ///
     /// # Errors
-    /// Like [`Self::submit`].
+    /// Returns the same errors as [`Self::submit`].
     pub fn admit(&self, encoded: &[u8]) -> Result<(B256, Ticket), PoolError> {
         self.admit_with(encoded, Urgency::Now)
     }
 
-    /// [`Self::admit`] for gossip. The node that acknowledged the transaction has it on disk, and nobody waits for it here, so
-    /// the journal gathers longer before it syncs.
+    /// Like [`Self::admit`], but for a gossiped transaction. The originating node has already made it durable, so the
+    /// journal may delay its sync.
     ///
     /// # Errors
-    /// Like [`Self::submit`].
+    /// Returns the same errors as [`Self::submit`].
     pub fn admit_gossip(&self, encoded: &[u8]) -> Result<B256, PoolError> {
         self.admit_with(encoded, Urgency::Soon).map(|(hash, _)| hash)
     }
 
     fn admit_with(&self, encoded: &[u8], urgency: Urgency) -> Result<(B256, Ticket), PoolError> {
         let inner = &*self.inner;
-        inner.journal()?.failed()?;
-        let Received { transaction, hash, blobs } = receive(encoded, inner.takes_blobs)?;
+        inner.journal.failed()?;
+        let DecodedSubmission { transaction, hash, blobs } = decode_submission(encoded, inner.accepts_blobs)?;
         let rules = {
             let state = inner.state.lock();
             if state.get(&hash).is_some() {
@@ -172,7 +171,7 @@ impl TxPool {
             state.rules().clone()
         };
         rules.check_form(&transaction)?;
-        // EIP-2, before the cache is asked: blocks fill it without this check.
+        // Check EIP-2 before consulting the cache, because block processing fills the cache without this check.
         if transaction.signature().normalize_s().is_some() {
             return Err(PoolError::Signature);
         }
@@ -181,11 +180,11 @@ impl TxPool {
             return Err(PoolError::SystemAccount { sender });
         }
         rules.check_next_block(&transaction)?;
-        rules.check_own(&transaction)?;
+        rules.check_local_policy(&transaction)?;
         if let Some(missing) = missing_permission(inner.chain.permissions(&sender)?, &transaction) {
             return Err(PoolError::NotPermitted { sender, missing });
         }
-        // The pool keeps and journals a blob transaction without its blobs.
+        // Blob transactions are stored and journaled without their sidecars.
         let without_blobs = match blobs {
             Some(blobs) => {
                 blobs.check()?;
@@ -201,108 +200,110 @@ impl TxPool {
         Ok((hash, ticket))
     }
 
-    /// Second half of [`Self::submit`]: waits until the journal has the transaction on disk.
+    /// Waits until a transaction added by [`Self::admit`] is durable.
     ///
     /// # Errors
-    /// [`PoolError::Journal`].
+    /// Returns [`PoolError::Journal`] if the journal has failed.
     pub async fn durable(&self, ticket: Ticket) -> Result<(), PoolError> {
-        self.inner.journal()?.durable(ticket).await
+        self.inner.journal.durable(ticket).await
     }
 
-    /// Completes when a write or sync of the journal failed. The pool refuses everything from then on: the node must stop.
+    /// Waits until a journal write or sync fails. The pool then rejects all transactions, and the node must stop.
     pub async fn failure(&self) -> PoolError {
-        match self.inner.journal() {
-            Ok(journal) => journal.failure().await,
-            Err(error) => error,
-        }
+        self.inner.journal.failure().await
     }
 
-    /// The best transactions for a block on the head.
+    /// Returns the best transactions for the next block.
     pub fn best(&self, base_fee: Option<u64>) -> BestTransactions {
         BestTransactions::new(self.inner.state.clone(), base_fee)
     }
 
-    /// Removes what the new head included or made invalid, promotes what it made executable. The block must be durable:
-    /// its transactions leave the journal.
+    /// Removes the transactions that a new head included or invalidated, and promotes those that became executable.
+    ///
+    /// The block must be durable, because its transactions may now be removed from the journal.
     pub fn on_block(&self, block: &ExecutedBlock) {
         self.inner.on_block(block);
     }
 
-    /// Drops transactions that the proposer found invalid.
+    /// Removes transactions that the proposer found to be invalid.
     pub fn remove(&self, hashes: &[B256]) {
         let mut state = self.inner.state.lock();
         state.remove(hashes);
         self.inner.journal_dropped(&mut state);
     }
 
-    /// By hash.
+    /// Returns the pooled transaction with this hash.
     pub fn get(&self, hash: &B256) -> Option<PooledTransaction> {
         self.inner.state.lock().get(hash).map(|transaction| PooledTransaction::clone(transaction))
     }
 
-    /// Sender of a pooled transaction.
+    /// Returns the sender of a pooled transaction.
     pub fn sender(&self, hash: &B256) -> Option<Address> {
         self.inner.state.lock().get(hash).map(|transaction| transaction.sender)
     }
 
-    /// Sender of a block's transaction, pooled or not; `None` if its signature is invalid. A high `s` (EIP-2) is left to the
-    /// block's validation. [`Self::admit`] does not recover it again.
+    /// Returns the sender of a block's transaction, or `None` if its signature is invalid.
+    ///
+    /// The result is cached and shared with [`Self::admit`]. Rejecting a high `s` value (EIP-2) is left to block
+    /// validation.
     pub fn recover_sender(&self, transaction: &Transaction) -> Option<Address> {
         let hash = transaction.tx_hash();
         self.inner.senders.get_or_find(*hash, || self.sender(hash).or_else(|| recover(transaction)))
     }
 
-    /// Whether a transaction is executable now: it can be in the next block.
+    /// Returns whether a transaction is executable.
     pub fn is_pending(&self, hash: &B256) -> bool {
         self.inner.state.lock().is_pending(hash)
     }
 
-    /// Whether the next block can take a transaction: it is executable, and pays the base fee with all before it.
-    pub fn is_offered(&self, hash: &B256) -> bool {
-        self.inner.state.lock().is_offered(hash)
+    /// Returns whether a transaction can be included in the next block. It must be executable, and both it and its
+    /// predecessors must pay the base fee.
+    pub fn is_includable(&self, hash: &B256) -> bool {
+        self.inner.state.lock().is_includable(hash)
     }
 
-    /// Nonce after this sender's executable transactions; `None` if it has none here.
+    /// Returns the nonce that follows the sender's executable transactions, or `None` if it has none.
     pub fn next_nonce(&self, sender: &Address) -> Option<u64> {
         let state = self.inner.state.lock();
         state.senders.get(sender).filter(|queue| queue.executable > 0).map(|queue| queue.next_nonce())
     }
 
-    /// Counts.
+    /// Returns the number of pending and queued transactions.
     pub fn status(&self) -> PoolStatus {
         self.inner.state.lock().status()
     }
 
-    /// Encoded bytes of all transactions.
+    /// Returns the total encoded size of all transactions, in bytes.
     pub fn bytes(&self) -> usize {
         self.inner.state.lock().bytes()
     }
 
-    /// Everything. Who has no use for all of it asks [`Self::bytes`] and [`Self::status`] first.
+    /// Returns all transactions. Use [`Self::bytes`] and [`Self::status`] to check the size of the result first.
     pub fn content(&self) -> PoolContent {
-        // The lock is held for copies of pointers only.
+        // Only pointers are copied while the lock is held.
         let transactions = self.inner.state.lock().content();
         PoolContent::new(transactions)
     }
 
-    /// Everything of one sender.
+    /// Returns all transactions of one sender.
     pub fn content_from(&self, sender: &Address) -> PoolContent {
         let transactions = self.inner.state.lock().content_from(sender);
         PoolContent::new(transactions)
     }
 
-    /// Every transaction that becomes executable (`newPendingTransactions`); bounded, slow readers lose the oldest.
+    /// Subscribes to transactions as they become executable (`newPendingTransactions`). A lagging receiver loses the
+    /// oldest events.
     pub fn subscribe(&self) -> broadcast::Receiver<PooledTransaction> {
         self.inner.events.subscribe()
     }
 
-    /// Completes when there is something to propose: executable, and paying the next block's base fee.
+    /// Waits until there is an executable transaction that pays the next block's base fee.
     pub async fn wait_for_pending(&self) {
         loop {
-            let notified = self.inner.offers.notified();
+            let notified = self.inner.includable.notified();
             tokio::pin!(notified);
             notified.as_mut().enable();
-            if self.inner.state.lock().has_offers() {
+            if self.inner.state.lock().has_includable() {
                 return;
             }
             notified.await;
@@ -311,63 +312,60 @@ impl TxPool {
 }
 
 impl PoolInner {
-    fn new(chain: Box<dyn Chain>, state: PoolState) -> Arc<Self> {
-        Arc::new(Self {
-            takes_blobs: state.rules().takes_blobs(),
-            state: Arc::new(Mutex::new(state)),
+    fn new(chain: Box<dyn PoolChain>, state: Arc<Mutex<PoolState>>, journal: Journal) -> Arc<Self> {
+        let accepts_blobs = state.lock().rules().accepts_blobs();
+        let inner = Arc::new(Self {
+            accepts_blobs,
+            state,
             chain,
             senders: SenderCache::new(),
             events: broadcast::channel(PENDING_EVENTS_MAX).0,
-            offers: Notify::new(),
+            includable: Notify::new(),
             expired_at: Mutex::new(Instant::now()),
-            journal: OnceLock::new(),
-        })
+            journal,
+        });
+        inner.journal_dropped(&mut inner.state.lock());
+        inner
     }
 
-    fn journal(&self) -> Result<&Journal, PoolError> {
-        self.journal.get().ok_or_else(|| {
-            PoolError::journal(Path::new(JOURNAL_FILE), "use it", std::io::Error::other("it is not open yet"))
-        })
-    }
-
-    /// Adds it to the pool and to the journal; what became executable.
+    /// Adds a transaction to the pool and the journal. Returns the newly executable transactions and the journal
+    /// ticket.
     fn insert(
         &self,
         transaction: &PooledTransaction,
         encoded: &[u8],
         urgency: Urgency,
     ) -> Result<(Vec<Arc<PooledTransaction>>, Ticket), PoolError> {
-        let journal = self.journal()?;
         let now = transaction.arrived;
         let mut read = None;
         loop {
             let mut state = self.state.lock();
-            if let Insertion::Added(promoted) = state.insert(transaction, read, Origin::Client, now)? {
-                // Under the lock, so that the journal tells what came and went in the order in which it did.
-                let ticket = journal.push(&transaction.sender, encoded, urgency);
+            if let Insertion::Added(promoted) = state.insert(transaction, read, InsertionOrigin::Client, now)? {
+                // Journal under the lock, so that additions and removals are recorded in order.
+                let ticket = self.journal.push(&transaction.sender, encoded, urgency);
                 self.journal_dropped(&mut state);
                 return Ok((promoted, ticket));
             }
             drop(state);
-            // Unknown here, or known as of a block that is not the head any more.
+            // The sender's account is not cached, or was read at an outdated head.
             read = Some(self.chain.sender(&transaction.sender)?);
         }
     }
 
-    /// Tells the journal what left the pool other than by a block. Under the lock: what comes again comes after this.
+    /// Journals the transactions that were removed without being included. The caller holds the lock, so the notices
+    /// precede any resubmission.
     fn journal_dropped(&self, state: &mut PoolState) {
-        let Ok(journal) = self.journal() else { return };
         for hash in state.take_dropped() {
-            journal.push_dropped(&hash);
+            self.journal.push_dropped(&hash);
         }
     }
 
-    /// Tells subscribers and the proposer what became executable.
+    /// Notifies subscribers and the proposer of newly executable transactions.
     fn announce(&self, promoted: Vec<Arc<PooledTransaction>>) {
         if promoted.is_empty() {
             return;
         }
-        self.offers.notify_waiters();
+        self.includable.notify_waiters();
         if self.events.receiver_count() > 0 {
             for transaction in promoted {
                 let _ = self.events.send(PooledTransaction::clone(&transaction));
@@ -394,30 +392,30 @@ impl PoolInner {
             promoted
         };
         self.announce(promoted);
-        // A lower base fee makes offers of what was pending before.
-        self.offers.notify_waiters();
+        // A lower base fee can make already pending transactions includable.
+        self.includable.notify_waiters();
     }
 }
 
-impl LiveTransactions for PoolInner {
+impl LiveTransactions for Mutex<PoolState> {
     fn size(&self) -> (usize, usize) {
-        let state = self.state.lock();
+        let state = self.lock();
         (state.bytes(), state.len())
     }
 
     fn all(&self) -> Vec<Arc<PooledTransaction>> {
-        self.state.lock().by_arrival()
+        self.lock().by_arrival()
     }
 }
 
-/// Reads the journal into the pool.
-fn read_journal(path: &Path, state: &mut PoolState, chain: &dyn Chain) -> Result<JournalFile, PoolError> {
+/// Restores the journal's transactions into the pool state.
+fn read_journal(path: &Path, state: &mut PoolState, chain: &dyn PoolChain) -> Result<JournalFile, PoolError> {
     let (mut fatal, mut dropped) = (None, 0_usize);
     let file = JournalFile::open(path, &mut |entry| match restore_entry(&entry, state, chain) {
         Ok(()) => {}
         Err(error) if error.is_fatal() => fatal = Some(error),
         Err(error) => {
-            debug!(%error, "dropped a transaction of the journal");
+            debug!(%error, "dropped a journaled transaction");
             dropped = dropped.saturating_add(1);
         }
     })?;
@@ -426,23 +424,23 @@ fn read_journal(path: &Path, state: &mut PoolState, chain: &dyn Chain) -> Result
     }
     let restored = state.len();
     if restored > 0 || dropped > 0 {
-        info!(restored, dropped, "took the journal's transactions back");
+        info!(restored, dropped, "restored transactions from the journal");
     }
     Ok(file)
 }
 
-fn restore_entry(entry: &JournalEntry<'_>, state: &mut PoolState, chain: &dyn Chain) -> Result<(), PoolError> {
+fn restore_entry(entry: &JournalEntry<'_>, state: &mut PoolState, chain: &dyn PoolChain) -> Result<(), PoolError> {
     if let Some(hash) = entry.dropped() {
-        state.drop_again(&hash);
+        state.apply_drop_notice(&hash);
         return Ok(());
     }
     let (transaction, hash) = decode(entry.encoded)?;
     let transaction = PooledTransaction::new(transaction, hash, entry.sender, entry.encoded.len(), Instant::now());
     let restored = restore_transaction(transaction, state, chain);
     match &restored {
-        // In a block, or here already.
+        // The transaction was restored, has been included, or is a duplicate.
         Ok(()) | Err(PoolError::NonceTooLow { .. } | PoolError::AlreadyKnown) => {}
-        Err(_) => state.refuse(hash),
+        Err(_) => state.mark_dropped(hash),
     }
     restored
 }
@@ -450,14 +448,14 @@ fn restore_entry(entry: &JournalEntry<'_>, state: &mut PoolState, chain: &dyn Ch
 fn restore_transaction(
     transaction: PooledTransaction,
     state: &mut PoolState,
-    chain: &dyn Chain,
+    chain: &dyn PoolChain,
 ) -> Result<(), PoolError> {
     state.rules().check(&transaction.transaction)?;
     let transaction = if state.rules().free_gas { transaction.with_free_gas() } else { transaction };
     let now = transaction.arrived;
-    if let Insertion::AccountNeeded = state.insert(&transaction, None, Origin::Journal, now)? {
+    if let Insertion::AccountNeeded = state.insert(&transaction, None, InsertionOrigin::Journal, now)? {
         let read = chain.sender(&transaction.sender)?;
-        state.insert(&transaction, Some(read), Origin::Journal, now)?;
+        state.insert(&transaction, Some(read), InsertionOrigin::Journal, now)?;
     }
     Ok(())
 }

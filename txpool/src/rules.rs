@@ -1,4 +1,4 @@
-//! What the next block asks of a transaction, as far as the transaction alone can tell.
+//! Stateless validation of a transaction against the rules of the next block.
 use crate::PoolError;
 use alloy_consensus::{Header, Transaction as _};
 use alloy_eips::Typed2718;
@@ -9,31 +9,32 @@ use pervade_storage::Transaction;
 use revm::primitives::eip3860::MAX_INITCODE_SIZE;
 use std::sync::Arc;
 
-/// The rules of the block after the head, and what this node asks besides.
+/// The rules of the next block, together with this node's admission policy.
 #[derive(Debug, Clone)]
 pub(crate) struct NextBlockRules {
     pub(crate) spec: Arc<ChainSpec>,
     pub(crate) number: u64,
-    /// Unix seconds.
+    /// The block timestamp, in Unix seconds.
     pub(crate) timestamp: u64,
-    /// Paris rules or later hold.
+    /// Whether Paris rules or later apply.
     pub(crate) merged: bool,
-    /// Wei per gas; `None` before London.
+    /// The base fee in wei per gas, or `None` before London.
     pub(crate) base_fee: Option<u64>,
-    /// Gas of the block.
+    /// The block gas limit.
     pub(crate) gas_limit: u64,
-    /// Most gas of a transaction, from Osaka on.
+    /// The maximum gas limit of a transaction, which applies from Osaka.
     pub(crate) transaction_gas_limit: u64,
-    /// Gas costs nothing, whatever transactions offer for it.
+    /// Whether gas is free, regardless of the price that transactions offer.
     pub(crate) free_gas: bool,
-    /// Least tip that this node takes, wei per gas.
+    /// The minimum tip that this node accepts, in wei per gas.
     pub(crate) min_tip: u128,
-    /// This node takes legacy transactions without a chain id.
-    pub(crate) takes_unprotected: bool,
+    /// Whether this node accepts legacy transactions without a chain ID.
+    pub(crate) accepts_unprotected: bool,
 }
 
 impl NextBlockRules {
-    /// The rules after `head`. `now_s`: a block is made no earlier than now, which may be past a fork's time.
+    /// Returns the rules of the block after `head`. That block's timestamp is at least `now_s`, which may activate a
+    /// fork.
     pub(crate) fn after(spec: &Arc<ChainSpec>, head: &Header, total_difficulty: U256, now_s: u64) -> NextBlockRules {
         let merged = is_merged_after(spec, total_difficulty);
         let (number, timestamp) = (head.number.saturating_add(1), head.timestamp.max(now_s));
@@ -47,35 +48,38 @@ impl NextBlockRules {
             transaction_gas_limit: spec.pervade().map_or(TRANSACTION_GAS_MAX, |chain| chain.transaction_gas_limit),
             free_gas: spec.has_free_gas(),
             min_tip: 0,
-            takes_unprotected: false,
+            accepts_unprotected: false,
         }
     }
 
-    /// Whether a transaction that was valid under `before` may be invalid now.
+    /// Returns whether a transaction that was valid under `before` may now be invalid.
     pub(crate) fn stricter_than(&self, before: &Self) -> bool {
         spec_id(&self.forks()) != spec_id(&before.forks())
             || self.gas_limit < before.gas_limit
             || self.transaction_gas_limit < before.transaction_gas_limit
     }
 
-    /// Checks all that needs neither sender nor state: [`Self::check_form`], then [`Self::check_next_block`], then
-    /// [`Self::check_own`].
+    /// Runs all checks that need neither the sender nor the state: [`Self::check_form`], [`Self::check_next_block`] and
+    /// [`Self::check_local_policy`].
     pub(crate) fn check(&self, transaction: &Transaction) -> Result<(), PoolError> {
         self.check_form(transaction)?;
         self.check_next_block(transaction)?;
-        self.check_own(transaction)
+        self.check_local_policy(transaction)
     }
 
-    /// What every node of the chain says alike, whatever its head and its settings are. It is judged first, together
-    /// with the signature: nodes must agree on whose fault a wrong transaction is.
+    /// Checks the rules on which all nodes agree, regardless of their head and settings.
+    ///
+    /// These run first, together with the signature check, so that nodes agree on which peer to blame for an invalid
+    /// transaction.
     pub(crate) fn check_form(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        check_fork_independent(&self.spec, transaction).map_err(|error| self.refusal(transaction, error))
+        check_fork_independent(&self.spec, transaction).map_err(|error| self.rejection(transaction, error))
     }
 
-    /// What the block after this node's head asks: a node that is behind may say otherwise.
+    /// Checks the rules of the next block. A node with a different head may reach a different result.
     pub(crate) fn check_next_block(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        check_transaction(&self.spec, transaction, &self.forks()).map_err(|error| self.refusal(transaction, error))?;
-        // These two limits come from the state.
+        check_transaction(&self.spec, transaction, &self.forks())
+            .map_err(|error| self.rejection(transaction, error))?;
+        // These two limits depend on the state.
         let gas = transaction.gas_limit();
         if gas > self.transaction_gas_limit && self.forks().is_active(EthereumHardfork::Osaka) {
             return Err(PoolError::GasLimitTooHigh { cap: self.transaction_gas_limit, gas });
@@ -89,9 +93,9 @@ impl NextBlockRules {
         Ok(())
     }
 
-    /// What this node's operator asks: other nodes may say otherwise.
-    pub(crate) fn check_own(&self, transaction: &Transaction) -> Result<(), PoolError> {
-        if transaction.chain_id().is_none() && !self.takes_unprotected {
+    /// Checks this node's admission policy, which may differ from that of other nodes.
+    pub(crate) fn check_local_policy(&self, transaction: &Transaction) -> Result<(), PoolError> {
+        if transaction.chain_id().is_none() && !self.accepts_unprotected {
             return Err(PoolError::Unprotected);
         }
         let tip = transaction.max_priority_fee_per_gas().unwrap_or_else(|| transaction.max_fee_per_gas());
@@ -101,8 +105,8 @@ impl NextBlockRules {
         Ok(())
     }
 
-    /// Blob transactions are taken on Ethereum's own chains.
-    pub(crate) fn takes_blobs(&self) -> bool {
+    /// Returns whether blob transactions are accepted, which is only the case on plain Ethereum chains.
+    pub(crate) fn accepts_blobs(&self) -> bool {
         self.spec.pervade().is_none()
     }
 
@@ -110,8 +114,8 @@ impl NextBlockRules {
         self.spec.forks_at(self.number, self.timestamp, self.merged)
     }
 
-    /// A broken rule in the words of geth's pool.
-    fn refusal(&self, transaction: &Transaction, error: AdmissionError) -> PoolError {
+    /// Converts an admission error to the equivalent error of geth's pool.
+    fn rejection(&self, transaction: &Transaction, error: AdmissionError) -> PoolError {
         match error {
             AdmissionError::Type => self.unsupported(transaction),
             AdmissionError::ChainId { found } => PoolError::ChainId { found, expected: self.spec.chain_id() },
@@ -137,7 +141,7 @@ impl NextBlockRules {
             Transaction::Legacy(_) => "Spurious Dragon",
             Transaction::Eip2930(_) => "Berlin",
             Transaction::Eip1559(_) => "London",
-            Transaction::Eip4844(_) if self.takes_blobs() => "Cancun",
+            Transaction::Eip4844(_) if self.accepts_blobs() => "Cancun",
             Transaction::Eip4844(_) => return PoolError::no_blob_transactions(),
             Transaction::Eip7702(_) => "Prague",
         };

@@ -1,10 +1,12 @@
-//! One sender's transactions, in nonce order.
+//! The transactions of one sender, in nonce order.
 //!
 //! ```text
 //! account nonce ─▶ n   n+1   n+2   │  n+5   n+6
-//!                  └─ executable ─┘   └ queued ┘   (n+3 is missing, or the balance ends at n+2)
+//!                  └─ executable ─┘   └ queued ┘   (n+3 is missing, or the balance only covers up to n+2)
 //! ```
-//! Executable is the longest run of nonces from the account's own whose summed costs its balance covers.
+//!
+//! The executable transactions are the longest run of consecutive nonces, starting at the account's nonce, whose total
+//! cost the balance covers.
 use crate::PooledTransaction;
 use alloy_primitives::{Address, U256};
 use std::{
@@ -15,44 +17,43 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What the pool needs to know of a sender.
+/// The account fields that the pool needs for a sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct SenderAccount {
     pub(crate) nonce: u64,
-    /// Wei.
+    /// The balance, in wei.
     pub(crate) balance: U256,
 }
 
-/// What a transaction is worth to a full pool: whether it is executable, then the lowest fee cap, with its tip cap, from
-/// the sender's first one up to it. One that must wait for others is worth no more than they are, and nothing behind a
-/// gap.
+/// The eviction rank of a transaction: whether it is executable, followed by the lowest fee cap and tip cap pair among
+/// it and its predecessors. A transaction thus never ranks above one that it depends on.
 pub(crate) type Rank = (bool, u128, u128);
 
-/// The rank of what is not executable.
+/// The rank of a transaction that is not executable.
 const WAITING: Rank = (false, 0, 0);
 
-/// Which tail goes first when the pool is full: the lowest rank; at one rank that of the sender with the most
-/// transactions, so that a network without fees stays fair; then the newest.
+/// The eviction order of senders' last transactions. The lowest rank is evicted first. Ties go to the sender with the
+/// most transactions, which keeps a network without fees fair, and then to the newest transaction.
 pub(crate) type EvictionKey = (Rank, Reverse<usize>, Reverse<u64>, Address);
 
-/// One sender's transactions. Never empty inside the pool.
+/// The transactions of one sender. A queue in the pool is never empty.
 #[derive(Debug)]
 pub(crate) struct SenderQueue {
     pub(crate) account: SenderAccount,
     pub(crate) transactions: BTreeMap<u64, Arc<PooledTransaction>>,
-    /// Their encoded size.
+    /// The total encoded size of the transactions.
     pub(crate) bytes: usize,
-    /// How many of them are executable: the first ones.
+    /// The number of leading transactions that are executable.
     pub(crate) executable: usize,
-    /// Summed cost of these.
+    /// The total cost of the executable transactions.
     pub(crate) executable_cost: U256,
-    /// The rank of each of these.
+    /// The rank of each executable transaction.
     ranks: Vec<Rank>,
-    /// When the account's nonce moved last.
-    pub(crate) moved: Instant,
-    /// When the first executable one was last seen to pay the base fee.
+    /// The time at which the account's nonce last changed.
+    pub(crate) nonce_changed_at: Instant,
+    /// The last time at which the first executable transaction was seen to pay the base fee.
     pub(crate) payable: Instant,
-    /// Its entry in the pool's eviction order.
+    /// This queue's entry in the pool's eviction order.
     pub(crate) eviction_key: Option<EvictionKey>,
 }
 
@@ -65,13 +66,13 @@ impl SenderQueue {
             executable: 0,
             executable_cost: U256::ZERO,
             ranks: Vec::new(),
-            moved: now,
+            nonce_changed_at: now,
             payable: now,
             eviction_key: None,
         }
     }
 
-    /// Nonce after the executable ones.
+    /// Returns the nonce that follows the executable transactions.
     pub(crate) fn next_nonce(&self) -> u64 {
         self.account.nonce.saturating_add(self.executable as u64)
     }
@@ -88,13 +89,13 @@ impl SenderQueue {
         if self.executable == 0 { None } else { self.transactions.values().next() }
     }
 
-    /// All of them, each with whether it is executable.
+    /// Returns all transactions, each with whether it is executable.
     pub(crate) fn content(&self) -> impl Iterator<Item = (Arc<PooledTransaction>, bool)> + '_ {
         let all = self.transactions.values().enumerate();
-        all.map(|(place, transaction)| (transaction.clone(), place < self.executable))
+        all.map(|(index, transaction)| (transaction.clone(), index < self.executable))
     }
 
-    /// Up to `limit` executable transactions from `nonce` on.
+    /// Returns up to `limit` executable transactions, starting at `nonce`.
     pub(crate) fn executable_from(
         &self,
         nonce: u64,
@@ -104,7 +105,7 @@ impl SenderQueue {
         self.transactions.range(nonce..end).map(|(_, transaction)| transaction).take(limit)
     }
 
-    /// Takes what follows the executable run into it; the nonces that became executable.
+    /// Extends the executable run as far as possible, and returns the nonces that became executable.
     pub(crate) fn promote(&mut self) -> Range<u64> {
         let start = self.next_nonce();
         let mut next = start;
@@ -122,8 +123,8 @@ impl SenderQueue {
         start..next
     }
 
-    /// Counts the executable run again, after the account or something inside the run changed; the nonces that
-    /// are executable now and were not before (`before`: the run's end then).
+    /// Recomputes the executable run after the account or a transaction in the run has changed. Returns the newly
+    /// executable nonces, given the previous end of the run in `before`.
     pub(crate) fn recount(&mut self, before: u64) -> Range<u64> {
         self.executable = 0;
         self.executable_cost = U256::ZERO;
@@ -132,14 +133,14 @@ impl SenderQueue {
         before.clamp(run.start, run.end)..run.end
     }
 
-    /// Takes the last executable one out of the run: it has left.
-    pub(crate) fn shorten(&mut self, gone: &PooledTransaction) {
+    /// Shortens the executable run after its last transaction has been removed.
+    pub(crate) fn shorten(&mut self, removed: &PooledTransaction) {
         self.executable = self.executable.saturating_sub(1);
-        self.executable_cost = self.executable_cost.saturating_sub(gone.cost);
+        self.executable_cost = self.executable_cost.saturating_sub(removed.cost);
         self.ranks.pop();
     }
 
-    /// The rank that a new transaction has here.
+    /// Returns the rank that a new transaction would have in this queue.
     pub(crate) fn rank_of(&self, new: &PooledTransaction) -> Rank {
         let end = self.next_nonce();
         let is_payable = || self.executable_cost.saturating_add(new.cost) <= self.account.balance;
@@ -152,12 +153,13 @@ impl SenderQueue {
     }
 
     fn executable_rank(&self, nonce: u64) -> Option<Rank> {
-        let place = nonce.checked_sub(self.account.nonce)?;
-        self.ranks.get(usize::try_from(place).ok()?).copied()
+        let index = nonce.checked_sub(self.account.nonce)?;
+        self.ranks.get(usize::try_from(index).ok()?).copied()
     }
 
-    /// Whether the one with this nonce is executable, and pays the base fee with all before it.
-    pub(crate) fn is_offered(&self, nonce: u64, base_fee: Option<u64>) -> bool {
+    /// Returns whether the transaction with this nonce is executable, and both it and its predecessors pay the base
+    /// fee.
+    pub(crate) fn is_includable(&self, nonce: u64, base_fee: Option<u64>) -> bool {
         self.executable_rank(nonce).is_some_and(|(_, fee_cap, _)| fee_cap >= u128::from(base_fee.unwrap_or(0)))
     }
 
@@ -167,18 +169,20 @@ impl SenderQueue {
         Some((rank, Reverse(self.transactions.len()), Reverse(tail.order), sender))
     }
 
-    /// What has waited longer than `lifetime`: behind a gap (or for a balance) since it came and the nonce moved last;
-    /// executable, but below the base fee or behind one that is, since the first one was seen to pay it, too.
+    /// Returns the expired transactions.
+    ///
+    /// A queued transaction expires once `lifetime` has passed since both its arrival and the last nonce change. An
+    /// executable one additionally requires that the first transaction has not paid the base fee for that long.
     pub(crate) fn expired(
         &self,
         now: Instant,
         lifetime: Duration,
     ) -> impl Iterator<Item = &Arc<PooledTransaction>> + '_ {
-        let is_over = move |since: Instant| now.saturating_duration_since(since) > lifetime;
-        let executable = if is_over(self.moved.max(self.payable)) { self.executable } else { 0 };
-        let queued = if is_over(self.moved) { self.queued() } else { 0 };
+        let has_elapsed = move |since: Instant| now.saturating_duration_since(since) > lifetime;
+        let executable = if has_elapsed(self.nonce_changed_at.max(self.payable)) { self.executable } else { 0 };
+        let queued = if has_elapsed(self.nonce_changed_at) { self.queued() } else { 0 };
         let all = self.transactions.values();
         let (first, rest) = (all.clone().take(executable), all.skip(self.executable).take(queued));
-        first.chain(rest).filter(move |transaction| is_over(transaction.arrived))
+        first.chain(rest).filter(move |transaction| has_elapsed(transaction.arrived))
     }
 }

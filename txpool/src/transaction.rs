@@ -1,7 +1,7 @@
-//! A transaction as the pool keeps it, and how its bytes are read.
+//! Defines [`PooledTransaction`] and decodes submitted transactions.
 use crate::{
     PoolError, TRANSACTION_BYTES_MAX,
-    blobs::{self, Blobs},
+    blobs::{self, BlobSidecar},
 };
 use alloy_consensus::{EthereumTxEnvelope, Signed, Transaction as _};
 use alloy_eips::eip2718::{Decodable2718, EIP4844_TX_TYPE_ID, Encodable2718};
@@ -14,22 +14,22 @@ use std::{sync::Arc, time::Instant};
 pub struct PooledTransaction {
     /// The transaction.
     pub transaction: Arc<Transaction>,
-    /// Its hash.
+    /// The transaction hash.
     pub hash: B256,
-    /// Its sender, recovered once.
+    /// The recovered sender.
     pub sender: Address,
-    /// Encoded size.
+    /// The encoded size, in bytes.
     pub bytes: usize,
-    /// When it came.
+    /// The time of arrival.
     pub arrived: Instant,
-    /// Number of its arrival: unique, the last word between equal prices.
+    /// The unique arrival sequence number, which breaks ties between equal prices.
     pub(crate) order: u64,
     pub(crate) nonce: u64,
-    /// Fee cap, wei per gas; zero where gas is free.
+    /// The fee cap in wei per gas, or zero if gas is free.
     pub(crate) fee_cap: u128,
-    /// Tip cap, wei per gas; the gas price of those without one; zero where gas is free.
+    /// The tip cap in wei per gas, or zero if gas is free. It is the gas price for transactions without a tip cap.
     pub(crate) tip_cap: u128,
-    /// The most it can take from its sender: gas limit times fee cap, the same for blobs, and value; saturating.
+    /// The maximum cost to the sender: the gas and blob gas at their fee caps, plus the value. The sum saturates.
     pub(crate) cost: U256,
 }
 
@@ -55,18 +55,18 @@ impl PooledTransaction {
         }
     }
 
-    /// What it pays the proposer per gas at `base_fee`, wei; `None` if its cap is below the base fee.
+    /// Returns the proposer's tip at `base_fee` in wei per gas, or `None` if the fee cap is below the base fee.
     pub fn effective_tip(&self, base_fee: Option<u64>) -> Option<u128> {
         let above_base = self.fee_cap.checked_sub(u128::from(base_fee.unwrap_or(0)))?;
         Some(above_base.min(self.tip_cap))
     }
 
-    /// As it is where gas costs nothing: it pays none, so that no offer is better than another.
+    /// Zeroes the fees for a network on which gas is free, so that all transactions rank equally.
     pub(crate) fn with_free_gas(self) -> Self {
         Self { fee_cap: 0, tip_cap: 0, cost: self.transaction.value(), ..self }
     }
 
-    /// What it offers by its own words, wherever it is: fee cap and tip cap, wei per gas.
+    /// Returns the signed fee cap and tip cap in wei per gas, even if gas is free.
     pub(crate) fn offer(&self) -> (u128, u128) {
         let fee_cap = self.transaction.max_fee_per_gas();
         (fee_cap, self.transaction.max_priority_fee_per_gas().unwrap_or(fee_cap))
@@ -77,35 +77,35 @@ impl PooledTransaction {
     }
 }
 
-/// A transaction as a client hands it in.
-pub(crate) struct Received {
+/// A decoded submission.
+pub(crate) struct DecodedSubmission {
     pub(crate) transaction: Transaction,
     pub(crate) hash: B256,
-    /// What came with a blob transaction, still to be checked.
-    pub(crate) blobs: Option<Blobs>,
+    /// The unverified sidecar of a blob transaction.
+    pub(crate) blobs: Option<BlobSidecar>,
 }
 
-/// Reads what a client hands in, all of `encoded`: an EIP-2718 encoded transaction, a blob transaction with its blobs.
+/// Decodes a submission, consuming all of `encoded`. It is an EIP-2718 transaction, with the sidecar if it has blobs.
 ///
 /// # Errors
-/// Oversized, a blob transaction where none are taken, unknown type, trailing or non-canonical bytes.
-pub(crate) fn receive(encoded: &[u8], takes_blobs: bool) -> Result<Received, PoolError> {
+/// Returns an error if the input is oversized, has an unsupported type, or has trailing or non-canonical bytes.
+pub(crate) fn decode_submission(encoded: &[u8], accepts_blobs: bool) -> Result<DecodedSubmission, PoolError> {
     if !matches!(encoded, [EIP4844_TX_TYPE_ID, _, ..]) {
         let (transaction, hash) = decode(encoded)?;
-        return Ok(Received { transaction, hash, blobs: None });
+        return Ok(DecodedSubmission { transaction, hash, blobs: None });
     }
-    if !takes_blobs {
+    if !accepts_blobs {
         return Err(PoolError::no_blob_transactions());
     }
     let (signed, blobs) = blobs::decode(encoded)?;
     let hash = *signed.hash();
-    Ok(Received { transaction: EthereumTxEnvelope::Eip4844(signed), hash, blobs: Some(blobs) })
+    Ok(DecodedSubmission { transaction: EthereumTxEnvelope::Eip4844(signed), hash, blobs: Some(blobs) })
 }
 
-/// Reads an EIP-2718 encoded transaction, all of `encoded`, and its hash. A blob transaction comes without its blobs.
+/// Decodes an EIP-2718 transaction without a sidecar, consuming all of `encoded`, and computes its hash.
 ///
 /// # Errors
-/// Oversized, unknown type, trailing or non-canonical bytes.
+/// Returns an error if the input is oversized, has an unknown type, or has trailing or non-canonical bytes.
 pub(crate) fn decode(encoded: &[u8]) -> Result<(Transaction, B256), PoolError> {
     if encoded.len() > TRANSACTION_BYTES_MAX {
         return Err(PoolError::Oversized { bytes: encoded.len(), limit: TRANSACTION_BYTES_MAX });
@@ -124,7 +124,7 @@ pub(crate) fn decode(encoded: &[u8]) -> Result<(Transaction, B256), PoolError> {
     Ok((with_hash(transaction, hash), hash))
 }
 
-/// Gives the transaction its hash, which it would encode itself again to compute.
+/// Caches the hash in the transaction, which would otherwise re-encode itself to compute it.
 fn with_hash(transaction: Transaction, hash: B256) -> Transaction {
     match transaction {
         EthereumTxEnvelope::Legacy(signed) => EthereumTxEnvelope::Legacy(rehashed(signed, hash)),

@@ -1,4 +1,4 @@
-//! The pool on a real chain: storage, execution, restarts.
+//! Integration tests of the pool with real storage, execution and restarts.
 #![allow(missing_docs)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_consensus::{SignableTransaction, TxEip1559, crypto::secp256k1::sign_message};
@@ -12,12 +12,12 @@ use std::{path::Path, sync::Arc, time::Duration};
 use tempfile::TempDir;
 
 const CHAIN_ID: u64 = 1337;
-/// Generator point of secp256k1: the public key of the private key 1.
+/// The public key of the private key 1, which is the generator point of secp256k1.
 const PUBLIC_KEY: [u8; 33] = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
-/// Address of the private key 1.
+/// The address of the private key 1.
 const VALIDATOR: Address = address!("7e5f4552091a69125d5dfcb7b8c2659029395bdf");
 
-struct Node {
+struct TestNode {
     spec: Arc<ChainSpec>,
     storage: Storage,
     pool: TxPool,
@@ -32,7 +32,7 @@ fn spec(base_fee: BaseFeeRule, permissions: PermissionRule) -> Arc<ChainSpec> {
     Arc::new(ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap())
 }
 
-impl Node {
+impl TestNode {
     fn open(dir: &Path, base_fee: BaseFeeRule) -> Self {
         Self::open_with(dir, base_fee, PermissionRule::Off)
     }
@@ -51,7 +51,7 @@ impl Node {
         Self { spec, storage, pool }
     }
 
-    /// A block of what the pool offers; how many transactions it has.
+    /// Produces a block from the pool and returns its number of transactions.
     fn produce(&self) -> usize {
         let head = self.storage.head();
         let forks = self.spec.forks_at(head.number() + 1, head.header().timestamp + 1, true);
@@ -64,7 +64,7 @@ impl Node {
         let view = self.storage.latest_view();
         let mut best = self.pool.best(base_fee);
         let proposal = propose_block(&self.spec, head.header(), head.hash, &view, &attributes, &mut best).unwrap();
-        assert!(proposal.refused.is_empty(), "{:?}", proposal.refused);
+        assert!(proposal.rejected.is_empty(), "{:?}", proposal.rejected);
         let executed = proposal.executed;
         self.storage.commit(executed.clone()).unwrap();
         self.pool.on_block(&executed);
@@ -96,60 +96,60 @@ fn transfer_from(key: B256, nonce: u64, price: u128, value: u64, to: Address) ->
 }
 
 #[tokio::test]
-async fn senders_without_money_are_included_on_a_network_without_fees() {
+async fn unfunded_senders_are_included_on_a_network_without_fees() {
     let dir = TempDir::new().unwrap();
-    let node = Node::open(dir.path(), BaseFeeRule::Zero);
-    let nobody = Address::repeat_byte(9);
-    // Wallets offer a wei though nobody asks for it.
+    let node = TestNode::open(dir.path(), BaseFeeRule::Zero);
+    let recipient = Address::repeat_byte(9);
+    // Wallets may offer a price of one wei even though gas is free.
     for (nonce, price) in [(0, 0), (1, 1), (2, 0), (4, 0)] {
-        node.pool.submit(transfer(1, nonce, price, 0, nobody)).await.unwrap();
+        node.pool.submit(transfer(1, nonce, price, 0, recipient)).await.unwrap();
     }
-    node.pool.submit(transfer(2, 0, 0, 0, nobody)).await.unwrap();
+    node.pool.submit(transfer(2, 0, 0, 0, recipient)).await.unwrap();
     node.pool.wait_for_pending().await;
     assert_eq!(node.produce(), 4);
     assert_eq!((node.pool.status().pending, node.pool.status().queued), (0, 1));
-    node.pool.submit(transfer(1, 3, 0, 0, nobody)).await.unwrap();
+    node.pool.submit(transfer(1, 3, 0, 0, recipient)).await.unwrap();
     assert_eq!(node.produce(), 2);
     assert_eq!(node.pool.status(), Default::default());
-    let refused = node.pool.submit(transfer(1, 4, 0, 0, nobody)).await.unwrap_err();
-    assert_eq!(refused.to_string(), "nonce too low: next nonce 5, tx nonce 4");
+    let rejected = node.pool.submit(transfer(1, 4, 0, 0, recipient)).await.unwrap_err();
+    assert_eq!(rejected.to_string(), "nonce too low: next nonce 5, tx nonce 4");
 }
 
 #[tokio::test]
-async fn where_permissions_are_on_only_those_who_have_them_get_in() {
+async fn permissioned_network_only_admits_permitted_senders() {
     let dir = TempDir::new().unwrap();
-    let node = Node::open_with(dir.path(), BaseFeeRule::Zero, PermissionRule::On);
-    let nobody = Address::repeat_byte(9);
-    let refused = node.pool.submit(transfer(1, 0, 0, 0, nobody)).await.unwrap_err().to_string();
-    assert!(refused.contains("may not send transactions"), "{refused}");
+    let node = TestNode::open_with(dir.path(), BaseFeeRule::Zero, PermissionRule::On);
+    let recipient = Address::repeat_byte(9);
+    let rejected = node.pool.submit(transfer(1, 0, 0, 0, recipient)).await.unwrap_err().to_string();
+    assert!(rejected.contains("may not send transactions"), "{rejected}");
     let validators_key = B256::with_last_byte(1);
-    node.pool.submit(transfer_from(validators_key, 0, 0, 0, nobody)).await.unwrap();
+    node.pool.submit(transfer_from(validators_key, 0, 0, 0, recipient)).await.unwrap();
     assert_eq!(node.produce(), 1);
 }
 
 #[tokio::test]
-async fn what_a_block_took_is_gone_after_a_restart_and_the_rest_is_back() {
+async fn restart_restores_only_transactions_that_were_not_included() {
     let dir = TempDir::new().unwrap();
-    let node = Node::open(dir.path(), BaseFeeRule::Zero);
-    let nobody = Address::repeat_byte(9);
+    let node = TestNode::open(dir.path(), BaseFeeRule::Zero);
+    let recipient = Address::repeat_byte(9);
     for nonce in [0, 1] {
-        node.pool.submit(transfer(1, nonce, 0, 0, nobody)).await.unwrap();
+        node.pool.submit(transfer(1, nonce, 0, 0, recipient)).await.unwrap();
     }
     assert_eq!(node.produce(), 2);
     for nonce in [2, 3, 5] {
-        node.pool.submit(transfer(1, nonce, 0, 0, nobody)).await.unwrap();
+        node.pool.submit(transfer(1, nonce, 0, 0, recipient)).await.unwrap();
     }
     drop(node);
-    let node = Node::open(dir.path(), BaseFeeRule::Zero);
+    let node = TestNode::open(dir.path(), BaseFeeRule::Zero);
     assert_eq!((node.pool.status().pending, node.pool.status().queued), (2, 1));
     assert_eq!(node.produce(), 2);
 }
 
 #[tokio::test]
-async fn with_fees_senders_need_money() {
+async fn senders_need_funds_on_a_network_with_fees() {
     let dir = TempDir::new().unwrap();
-    let node = Node::open(dir.path(), BaseFeeRule::Dynamic { minimum: 7 });
-    let nobody = Address::repeat_byte(9);
-    let refused = node.pool.submit(transfer(1, 0, 7, 0, nobody)).await.unwrap_err().to_string();
-    assert_eq!(refused, "insufficient funds for gas * price + value: balance 0, tx cost 147000, overshot 147000");
+    let node = TestNode::open(dir.path(), BaseFeeRule::Dynamic { minimum: 7 });
+    let recipient = Address::repeat_byte(9);
+    let rejected = node.pool.submit(transfer(1, 0, 7, 0, recipient)).await.unwrap_err().to_string();
+    assert_eq!(rejected, "insufficient funds for gas * price + value: balance 0, tx cost 147000, overshot 147000");
 }

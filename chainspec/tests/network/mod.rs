@@ -1,9 +1,9 @@
 //! A small Pervade network for tests.
-#![allow(dead_code)] // each test file uses a part
+#![allow(dead_code)] // Each test file uses a subset of these helpers.
 use alloy_primitives::{Address, U256, hex};
 use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig};
 
-/// Public keys of the private keys 1, 2 and 3.
+/// The public keys of the private keys 1, 2 and 3.
 pub const KEYS: [&str; 3] = [
     "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798",
     "02c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5",
@@ -18,14 +18,14 @@ pub fn validator(index: usize) -> ValidatorConfig {
     }
 }
 
-/// Chain 4242, one validator, one funded account, defaults otherwise.
+/// Returns a network with chain ID 4242, one validator, one funded account and default settings.
 pub fn network() -> NetworkParams {
     let mut network = NetworkParams::new(4242, vec![validator(0)]);
     network.funded = vec![(Address::with_last_byte(0xaa), U256::from(1_000_000))];
     network
 }
 
-/// The network's genesis file.
+/// Returns the network's genesis file as JSON.
 pub fn pervade_json(network: NetworkParams) -> serde_json::Value {
     serde_json::to_value(ChainSpec::new_network(network)).unwrap()
 }

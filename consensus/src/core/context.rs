@@ -1,11 +1,11 @@
-//! Our types in the shape that Malachite's core asks for.
+//! Implementations of Malachite's context traits for Pervade's types.
 use crate::signing::{PublicKey, Signature};
 use alloy_primitives::{Address, B256};
 use arc_malachitebft_core_types as core;
 use core::{LinearTimeouts, NilOrVal, Round, SignedExtension, VoteType};
 use std::{fmt, sync::Arc};
 
-/// Ties the types together.
+/// The Malachite context, which binds the concrete consensus types together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CoreContext;
 
@@ -37,17 +37,17 @@ impl core::Height for Height {
 
 /// A validator's consensus address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Name(pub(crate) Address);
+pub(crate) struct CoreAddress(pub(crate) Address);
 
-impl fmt::Display for Name {
+impl fmt::Display for CoreAddress {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(formatter)
     }
 }
 
-impl core::Address for Name {}
+impl core::Address for CoreAddress {}
 
-/// What is agreed on: a block, by its hash.
+/// The value that consensus decides: a block, identified by its hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BlockValue(pub(crate) B256);
 
@@ -65,7 +65,7 @@ pub(crate) struct CoreVote {
     pub(crate) height: Height,
     pub(crate) round: Round,
     pub(crate) value: NilOrVal<B256>,
-    pub(crate) validator: Name,
+    pub(crate) validator: CoreAddress,
 }
 
 impl core::Vote<CoreContext> for CoreVote {
@@ -89,7 +89,7 @@ impl core::Vote<CoreContext> for CoreVote {
         self.kind
     }
 
-    fn validator_address(&self) -> &Name {
+    fn validator_address(&self) -> &CoreAddress {
         &self.validator
     }
 
@@ -112,7 +112,7 @@ pub(crate) struct CoreProposal {
     pub(crate) round: Round,
     pub(crate) value: BlockValue,
     pub(crate) polka_round: Round,
-    pub(crate) proposer: Name,
+    pub(crate) proposer: CoreAddress,
 }
 
 impl core::Proposal<CoreContext> for CoreProposal {
@@ -136,12 +136,12 @@ impl core::Proposal<CoreContext> for CoreProposal {
         self.polka_round
     }
 
-    fn validator_address(&self) -> &Name {
+    fn validator_address(&self) -> &CoreAddress {
         &self.proposer
     }
 }
 
-/// The core never sees parts: see [`crate::parts`].
+/// A placeholder for Malachite's proposal parts. Block parts are handled outside the core, in [`crate::parts`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NoPart;
 
@@ -157,13 +157,13 @@ impl core::ProposalPart<CoreContext> for NoPart {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CoreValidator {
-    name: Name,
+    name: CoreAddress,
     public_key: PublicKey,
     power: u64,
 }
 
 impl core::Validator<CoreContext> for CoreValidator {
-    fn address(&self) -> &Name {
+    fn address(&self) -> &CoreAddress {
         &self.name
     }
 
@@ -176,7 +176,7 @@ impl core::Validator<CoreContext> for CoreValidator {
     }
 }
 
-/// A validator set; cheap to clone.
+/// A validator set that is cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CoreSet {
     set: Arc<pervade_light::ValidatorSet>,
@@ -186,7 +186,7 @@ pub(crate) struct CoreSet {
 impl CoreSet {
     pub(crate) fn new(set: Arc<pervade_light::ValidatorSet>) -> Self {
         let members = set.members().iter().map(|member| CoreValidator {
-            name: Name(member.address),
+            name: CoreAddress(member.address),
             public_key: member.public_key,
             power: member.power,
         });
@@ -203,7 +203,7 @@ impl core::ValidatorSet<CoreContext> for CoreSet {
         self.set.total_power()
     }
 
-    fn get_by_address(&self, address: &Name) -> Option<&CoreValidator> {
+    fn get_by_address(&self, address: &CoreAddress) -> Option<&CoreValidator> {
         let index = self.members.binary_search_by_key(address, |member| member.name).ok()?;
         self.members.get(index)
     }
@@ -213,18 +213,18 @@ impl core::ValidatorSet<CoreContext> for CoreSet {
     }
 }
 
-/// Signatures as the core carries them around; it makes and checks none.
+/// The signature and key types of the core. The core never creates or verifies signatures itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Scheme;
+pub(crate) struct CoreSigningScheme;
 
-impl core::SigningScheme for Scheme {
+impl core::SigningScheme for CoreSigningScheme {
     type DecodingError = &'static str;
     type Signature = Signature;
     type PublicKey = PublicKey;
     type PrivateKey = ();
 
     fn decode_signature(bytes: &[u8]) -> Result<Signature, &'static str> {
-        Signature::try_from(bytes).map_err(|_| "a signature has 65 bytes")
+        Signature::try_from(bytes).map_err(|_| "signature must be 65 bytes")
     }
 
     fn encode_signature(signature: &Signature) -> Vec<u8> {
@@ -232,7 +232,7 @@ impl core::SigningScheme for Scheme {
     }
 
     fn decode_public_key(bytes: &[u8]) -> Result<PublicKey, &'static str> {
-        PublicKey::try_from(bytes).map_err(|_| "a public key has 33 bytes")
+        PublicKey::try_from(bytes).map_err(|_| "public key must be 33 bytes")
     }
 
     fn encode_public_key(public_key: &PublicKey) -> Vec<u8> {
@@ -241,7 +241,7 @@ impl core::SigningScheme for Scheme {
 }
 
 impl core::Context for CoreContext {
-    type Address = Name;
+    type Address = CoreAddress;
     type Height = Height;
     type ProposalPart = NoPart;
     type Proposal = CoreProposal;
@@ -251,12 +251,12 @@ impl core::Context for CoreContext {
     type Value = BlockValue;
     type Vote = CoreVote;
     type Extension = ();
-    type SigningScheme = Scheme;
+    type SigningScheme = CoreSigningScheme;
 
     fn select_proposer<'a>(&self, set: &'a CoreSet, height: Height, round: Round) -> &'a CoreValidator {
-        let turn = set.set.proposer(height.0, round.as_u32().unwrap_or(0)).address;
-        let index = set.members.iter().position(|member| member.name.0 == turn).unwrap_or(0);
-        // Members are those of the set, which is never empty.
+        let proposer = set.set.proposer(height.0, round.as_u32().unwrap_or(0)).address;
+        let index = set.members.iter().position(|member| member.name.0 == proposer).unwrap_or(0);
+        // `members` mirrors the validator set, which is never empty.
         #[allow(clippy::indexing_slicing)]
         &set.members[index]
     }
@@ -267,16 +267,16 @@ impl core::Context for CoreContext {
         round: Round,
         value: BlockValue,
         polka_round: Round,
-        proposer: Name,
+        proposer: CoreAddress,
     ) -> CoreProposal {
         CoreProposal { height, round, value, polka_round, proposer }
     }
 
-    fn new_prevote(&self, height: Height, round: Round, value: NilOrVal<B256>, validator: Name) -> CoreVote {
+    fn new_prevote(&self, height: Height, round: Round, value: NilOrVal<B256>, validator: CoreAddress) -> CoreVote {
         CoreVote { kind: VoteType::Prevote, height, round, value, validator }
     }
 
-    fn new_precommit(&self, height: Height, round: Round, value: NilOrVal<B256>, validator: Name) -> CoreVote {
+    fn new_precommit(&self, height: Height, round: Round, value: NilOrVal<B256>, validator: CoreAddress) -> CoreVote {
         CoreVote { kind: VoteType::Precommit, height, round, value, validator }
     }
 }

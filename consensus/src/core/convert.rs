@@ -1,5 +1,5 @@
-//! Between the core's types and ours.
-use super::context::{BlockValue, CoreContext, CoreProposal, CoreVote, Height, Name};
+//! Conversions between Malachite's types and this crate's types.
+use super::context::{BlockValue, CoreAddress, CoreContext, CoreProposal, CoreVote, Height};
 use crate::{
     CommitSignature, Equivocation, SignedProposal, SignedVote,
     gossip::{Polka, RoundProof, RoundProofKind},
@@ -20,8 +20,8 @@ pub(crate) fn plain_round(round: Round) -> Option<u32> {
     round.as_u32()
 }
 
-/// A judged block as the core takes it.
-pub(crate) fn value_of(
+/// Builds the core's representation of a proposed block and its validity.
+pub(crate) fn proposed_value(
     height: u64,
     round: Round,
     valid_round: Round,
@@ -29,16 +29,16 @@ pub(crate) fn value_of(
     block_hash: B256,
     validity: Validity,
 ) -> ProposedValue<CoreContext> {
-    let (height, value, proposer) = (Height(height), BlockValue(block_hash), Name(proposer));
+    let (height, value, proposer) = (Height(height), BlockValue(block_hash), CoreAddress(proposer));
     ProposedValue { height, round, valid_round, proposer, value, validity }
 }
 
-/// Proposer and hash of a judged block.
+/// Returns the proposer and the hash of a proposed block.
 pub(crate) fn value_parts(proposed: &ProposedValue<CoreContext>) -> (Address, B256) {
     (proposed.proposer.0, proposed.value.0)
 }
 
-/// A block that this node built, as the core takes it.
+/// Builds the core's representation of a locally built block.
 pub(crate) fn local_value(height: u64, round: u32, block_hash: B256) -> LocallyProposedValue<CoreContext> {
     LocallyProposedValue { height: Height(height), round: Round::new(round), value: BlockValue(block_hash) }
 }
@@ -47,7 +47,7 @@ fn nil_or(block_hash: B256) -> NilOrVal<B256> {
     if block_hash == B256::ZERO { NilOrVal::Nil } else { NilOrVal::Val(block_hash) }
 }
 
-/// Zero for nil.
+/// Returns the block hash, or zero for nil.
 pub(crate) fn hash_or_zero(value: &NilOrVal<B256>) -> B256 {
     match value {
         NilOrVal::Nil => B256::ZERO,
@@ -75,7 +75,7 @@ pub(crate) fn core_vote(vote: &SignedVote) -> core::SignedVote<CoreContext> {
         height: Height(vote.height),
         round: Round::new(vote.round),
         value: nil_or(vote.block_hash),
-        validator: Name(vote.validator),
+        validator: CoreAddress(vote.validator),
     };
     SignedMessage::new(message, vote.signature)
 }
@@ -97,7 +97,7 @@ pub(crate) fn core_proposal(proposal: &SignedProposal) -> core::SignedProposal<C
         round: Round::new(proposal.round),
         value: BlockValue(proposal.block_hash),
         polka_round: core_round(proposal.polka_round),
-        proposer: Name(proposal.proposer),
+        proposer: CoreAddress(proposal.proposer),
     };
     SignedMessage::new(message, proposal.signature)
 }
@@ -120,7 +120,7 @@ pub(crate) fn core_polka(polka: &Polka) -> PolkaCertificate<CoreContext> {
         round: Round::new(polka.round),
         value_id: polka.block_hash,
         polka_signatures: signatures
-            .map(|signed| PolkaSignature::new(Name(signed.address), signed.signature))
+            .map(|signed| PolkaSignature::new(CoreAddress(signed.address), signed.signature))
             .collect(),
     }
 }
@@ -148,7 +148,12 @@ pub(crate) fn core_round_certificate(proof: &RoundProof) -> RoundCertificate<Cor
         },
         round_signatures: votes
             .map(|vote| {
-                RoundSignature::new(core_kind(vote.kind), nil_or(vote.block_hash), Name(vote.validator), vote.signature)
+                RoundSignature::new(
+                    core_kind(vote.kind),
+                    nil_or(vote.block_hash),
+                    CoreAddress(vote.validator),
+                    vote.signature,
+                )
             })
             .collect(),
     }
@@ -177,11 +182,11 @@ pub(crate) fn plain_round_certificate(certificate: &RoundCertificate<CoreContext
     }
 }
 
-/// Pairs of what a validator signed twice.
+/// Converts the core's misbehavior evidence to equivocations.
 pub(crate) fn evidence(found: &MisbehaviorEvidence<CoreContext>) -> Vec<Equivocation> {
     let votes = found.votes.iter().flat_map(|(_, pairs)| pairs);
-    let votes = votes.map(|(a, b)| Equivocation::of_votes(plain_vote(a), plain_vote(b)));
+    let votes = votes.map(|(a, b)| Equivocation::from_votes(plain_vote(a), plain_vote(b)));
     let proposals = found.proposals.iter().flat_map(|(_, pairs)| pairs);
-    let proposals = proposals.map(|(a, b)| Equivocation::of_proposals(plain_proposal(a), plain_proposal(b)));
+    let proposals = proposals.map(|(a, b)| Equivocation::from_proposals(plain_proposal(a), plain_proposal(b)));
     votes.chain(proposals).collect()
 }

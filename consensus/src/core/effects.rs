@@ -1,7 +1,8 @@
-//! Answers the core's effects: signatures on the spot, everything else as an output for the machine.
+//! Handles the effects of Malachite's core.
 //!
-//! The core asks for signatures to be verified, too; it is told that they are, because every input was verified by the
-//! machine before, once, where the verdict over a gossip message needs it.
+//! Signing requests are served synchronously, and all other effects become outputs for the state machine. Signature
+//! verification requests always succeed, because the state machine has already verified each input in order to validate
+//! its gossip message.
 use super::{
     context::{CoreContext, CoreProposal, CoreVote},
     convert::{plain_polka, plain_proposal, plain_round, plain_round_certificate, plain_vote},
@@ -10,64 +11,64 @@ use crate::{
     CommitCertificate, CommitSignature, Equivocation, SignedProposal, SignedVote,
     error::ConsensusError,
     gossip::{Polka, RoundProof},
-    log::{Journal, LogEntry},
-    record::SigningGuard,
+    sign_state::SigningGuard,
     signing::{ChainIdentity, Signature},
     statement::Statement,
+    wal::{WalBuffer, WalEntry},
 };
 use alloy_primitives::{Address, B256};
 use arc_malachitebft_core_consensus::{Effect, LivenessMsg, Resumable, Resume, SignedConsensusMsg, VoteExtensionError};
 use arc_malachitebft_core_types::{CertificateError, SignedMessage, Timeout};
 
-/// What the core wants done.
+/// A request from the core to the state machine.
 pub(crate) enum CoreOutput {
-    /// End all waits.
+    /// Cancel all timeouts.
     CancelAll,
-    /// End one wait.
+    /// Cancel one timeout.
     Cancel(Timeout),
-    /// Begin a wait.
+    /// Schedule a timeout.
     Schedule(Timeout),
-    /// A round begins.
+    /// A round has started.
     Round { round: u32, proposer: Address },
-    /// Tell the others.
-    Publish(Outgoing),
-    /// Send this block to the others again.
+    /// Broadcast a message.
+    Publish(OutgoingMessage),
+    /// Broadcast the parts of this block again.
     Restream { block_hash: B256 },
     /// Build a block for this round.
     Build { round: u32 },
-    /// It is decided.
+    /// A block was decided.
     Decide(CommitCertificate),
-    /// Somebody signed twice.
+    /// A validator double signed.
     Evidence(Vec<Equivocation>),
-    /// There is no signature for what was to be said.
+    /// A vote or proposal could not be signed.
     Unsigned { round: u32, error: ConsensusError },
-    /// The input could not be processed.
+    /// The core failed to process the input.
     Failed(String),
 }
 
-/// A message of ours, or one that we repeat.
-pub(crate) enum Outgoing {
+/// A message to broadcast, either created by this node or repeated.
+pub(crate) enum OutgoingMessage {
     Vote(SignedVote),
     Proposal(SignedProposal),
     Polka(Polka),
     RoundProof(RoundProof),
 }
 
-/// What answering effects needs.
-pub(crate) struct Tools<'a> {
+/// A handler that executes the core's effects and collects its outputs.
+pub(crate) struct EffectHandler<'a> {
     pub(crate) chain: &'a ChainIdentity,
     pub(crate) guard: Option<&'a mut SigningGuard>,
-    pub(crate) journal: Journal<'a>,
+    pub(crate) journal: WalBuffer<'a>,
     pub(crate) outputs: Vec<CoreOutput>,
 }
 
-/// The guard refused, or the core asked for what is never used here.
+/// The error returned when a signature is unavailable, which aborts the processing of the current input.
 #[derive(Debug)]
-pub(crate) struct Unanswered;
+pub(crate) struct SignatureUnavailable;
 
-impl Tools<'_> {
-    /// Answers one effect.
-    pub(crate) fn answer(&mut self, effect: Effect<CoreContext>) -> Result<Resume<CoreContext>, Unanswered> {
+impl EffectHandler<'_> {
+    /// Handles one effect and returns the value with which the core resumes.
+    pub(crate) fn handle(&mut self, effect: Effect<CoreContext>) -> Result<Resume<CoreContext>, SignatureUnavailable> {
         let proceed = Ok(Resume::Continue);
         match effect {
             Effect::CancelAllTimeouts(_) => self.push(CoreOutput::CancelAll),
@@ -79,22 +80,24 @@ impl Tools<'_> {
             }
             Effect::PublishConsensusMsg(message, _) => {
                 let message = match message {
-                    SignedConsensusMsg::Vote(vote) => Outgoing::Vote(plain_vote(&vote)),
-                    SignedConsensusMsg::Proposal(proposal) => Outgoing::Proposal(plain_proposal(&proposal)),
+                    SignedConsensusMsg::Vote(vote) => OutgoingMessage::Vote(plain_vote(&vote)),
+                    SignedConsensusMsg::Proposal(proposal) => OutgoingMessage::Proposal(plain_proposal(&proposal)),
                 };
                 self.push(CoreOutput::Publish(message));
             }
             Effect::PublishLivenessMsg(message, _) => {
                 let message = match message {
-                    LivenessMsg::Vote(vote) => Outgoing::Vote(plain_vote(&vote)),
-                    LivenessMsg::PolkaCertificate(polka) => Outgoing::Polka(plain_polka(&polka)),
-                    LivenessMsg::SkipRoundCertificate(proof) => Outgoing::RoundProof(plain_round_certificate(&proof)),
+                    LivenessMsg::Vote(vote) => OutgoingMessage::Vote(plain_vote(&vote)),
+                    LivenessMsg::PolkaCertificate(polka) => OutgoingMessage::Polka(plain_polka(&polka)),
+                    LivenessMsg::SkipRoundCertificate(proof) => {
+                        OutgoingMessage::RoundProof(plain_round_certificate(&proof))
+                    }
                 };
                 self.push(CoreOutput::Publish(message));
             }
-            Effect::RepublishVote(vote, _) => self.push(CoreOutput::Publish(Outgoing::Vote(plain_vote(&vote)))),
+            Effect::RepublishVote(vote, _) => self.push(CoreOutput::Publish(OutgoingMessage::Vote(plain_vote(&vote)))),
             Effect::RepublishRoundCertificate(proof, _) => {
-                self.push(CoreOutput::Publish(Outgoing::RoundProof(plain_round_certificate(&proof))));
+                self.push(CoreOutput::Publish(OutgoingMessage::RoundProof(plain_round_certificate(&proof))));
             }
             Effect::GetValue(_, round, _, _) => {
                 self.push(CoreOutput::Build { round: plain_round(round).unwrap_or(0) });
@@ -118,7 +121,7 @@ impl Tools<'_> {
                 self.push(CoreOutput::Evidence(super::convert::evidence(&evidence)));
             }
             Effect::WalAppend(_, input, _) => {
-                if let Some(entry) = LogEntry::of_input(&input) {
+                if let Some(entry) = WalEntry::from_input(&input) {
                     self.journal.record(&entry);
                 }
             }
@@ -130,12 +133,13 @@ impl Tools<'_> {
                 let signature = self.sign_proposal(&proposal)?;
                 return Ok(resume.resume_with(SignedMessage::new(proposal, signature)));
             }
-            // The machine gives the core nothing from outside that it has not verified, and the log holds nothing else.
+            // The state machine verifies all external input before the core sees it, and the WAL contains only verified
+            // input.
             Effect::VerifySignature(_, _, resume) => return Ok(resume.resume_with(true)),
             Effect::VerifyCommitCertificate(_, _, _, resume) => return Ok(resume.resume_with(Ok(()))),
             Effect::VerifyPolkaCertificate(_, _, _, resume) => return Ok(resume.resume_with(Ok(()))),
             Effect::VerifyRoundCertificate(_, _, _, resume) => return Ok(resume.resume_with(Ok(()))),
-            // Catch-up is ours, and votes carry no extensions: the core has no reason to ask.
+            // These effects are not expected: block sync bypasses the core, and votes have no extensions.
             Effect::VerifyExtendedCommitCertificate(_, _, _, _, resume) => {
                 return Ok(resume.resume_with(Err(CertificateError::VerificationError(None))));
             }
@@ -152,23 +156,23 @@ impl Tools<'_> {
         self.outputs.push(output);
     }
 
-    fn sign_vote(&mut self, vote: &CoreVote) -> Result<Signature, Unanswered> {
+    fn sign_vote(&mut self, vote: &CoreVote) -> Result<Signature, SignatureUnavailable> {
         let plain = plain_vote(&SignedMessage::new(vote.clone(), Signature::ZERO));
         self.sign(plain.round, &plain.statement())
     }
 
-    fn sign_proposal(&mut self, proposal: &CoreProposal) -> Result<Signature, Unanswered> {
+    fn sign_proposal(&mut self, proposal: &CoreProposal) -> Result<Signature, SignatureUnavailable> {
         let plain = plain_proposal(&SignedMessage::new(proposal.clone(), Signature::ZERO));
         self.sign(plain.round, &plain.statement())
     }
 
-    fn sign(&mut self, round: u32, statement: &Statement) -> Result<Signature, Unanswered> {
-        // Without a key the core has nothing to say.
-        let Some(guard) = self.guard.as_deref_mut() else { return Err(Unanswered) };
+    fn sign(&mut self, round: u32, statement: &Statement) -> Result<Signature, SignatureUnavailable> {
+        // A node without a key cannot sign.
+        let Some(guard) = self.guard.as_deref_mut() else { return Err(SignatureUnavailable) };
         let signed = self.journal.save_for(guard).and_then(|()| guard.sign(statement, self.chain));
         signed.map_err(|error| {
             self.push(CoreOutput::Unsigned { round, error });
-            Unanswered
+            SignatureUnavailable
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Files in memory that lose power on demand: for simulations and tests.
+//! An in-memory [`FileStore`] that simulates power loss, for simulations and tests.
 use super::FileStore;
 use crate::random::SplitMix64;
 use std::{
@@ -7,11 +7,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-/// What a disk writes whole or not at all, bytes.
+/// The size of a disk sector, in bytes. A disk writes each sector atomically.
 pub const SECTOR_BYTES: usize = 512;
 
-/// A store that remembers what is synced and what is not. [`Self::lose_power`] keeps, drops or tears each write since the
-/// last sync of its file.
+/// An in-memory store that tracks unsynced writes. [`Self::lose_power`] keeps, drops or tears each write since the last
+/// sync of its file.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryStore {
     files: BTreeMap<String, MemoryFile>,
@@ -21,11 +21,11 @@ pub struct MemoryStore {
 
 #[derive(Debug, Clone, Default)]
 struct MemoryFile {
-    /// What reads see.
-    seen: Vec<u8>,
-    /// What survives; `None` until the first sync.
+    /// The contents that reads return.
+    visible: Vec<u8>,
+    /// The durable contents, or `None` before the first sync.
     synced: Option<Vec<u8>>,
-    /// What came since, in order.
+    /// The changes since the last sync, in order.
     pending: Vec<Change>,
 }
 
@@ -36,110 +36,115 @@ enum Change {
 }
 
 impl MemoryStore {
-    /// An empty folder.
+    /// Creates an empty store.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Writes, truncations and syncs so far.
+    /// Returns the number of writes, truncations, syncs and renames so far.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// Makes every operation from this one on fail, counted as [`Self::operations`] does. A write that fails first has been
-    /// begun: it is among what a power loss may keep.
+    /// Makes every operation fail once [`Self::operations`] reaches `operation`. If the first failing operation is a
+    /// write, it is still applied, so it may survive a power loss.
     pub fn fail_from(&mut self, operation: u64) {
         self.fail_from = Some(operation);
     }
 
-    /// The power goes and comes back: of what was not synced, `random` decides what is left. Operations work again.
+    /// Simulates a power loss, using `random` to decide which unsynced changes survive. This also clears any injected
+    /// failure.
     pub fn lose_power(&mut self, random: &mut SplitMix64) {
         self.fail_from = None;
         let mut files = BTreeMap::new();
         for (name, file) in std::mem::take(&mut self.files) {
             let was_synced = file.synced.is_some();
-            let mut left = file.synced.unwrap_or_default();
+            let mut surviving = file.synced.unwrap_or_default();
             for change in file.pending {
-                keep_some(&mut left, change, random);
+                apply_partially(&mut surviving, change, random);
             }
-            // A file whose name was never synced may be gone as a whole.
+            // A file that was never synced may disappear entirely.
             if was_synced || random.below(2) == 0 {
-                files.insert(name, MemoryFile { seen: left.clone(), synced: Some(left), pending: Vec::new() });
+                files.insert(
+                    name,
+                    MemoryFile { visible: surviving.clone(), synced: Some(surviving), pending: Vec::new() },
+                );
             }
         }
         self.files = files;
     }
 
-    /// Everything that was written is synced: an orderly stop.
+    /// Syncs all files, as a clean shutdown would.
     pub fn sync_all(&mut self) {
         for file in self.files.values_mut() {
-            file.synced = Some(file.seen.clone());
+            file.synced = Some(file.visible.clone());
             file.pending.clear();
         }
     }
 
-    /// Turns one bit of a file, synced or not. `false` if there is no such bit.
+    /// Flips one bit of a file and makes the file's contents durable. Returns `false` if the file or the bit does not
+    /// exist.
     pub fn flip_bit(&mut self, name: &str, bit: usize) -> bool {
         let Some(file) = self.files.get_mut(name) else { return false };
-        let Some(byte) = file.seen.get_mut(bit >> 3) else { return false };
+        let Some(byte) = file.visible.get_mut(bit >> 3) else { return false };
         let mask = [1, 2, 4, 8, 16, 32, 64, 128].get(bit & 7).copied().unwrap_or(1);
         *byte ^= mask;
-        file.synced = Some(file.seen.clone());
+        file.synced = Some(file.visible.clone());
         file.pending.clear();
         true
     }
 
-    /// Removes a file for good.
+    /// Removes a file permanently.
     pub fn remove(&mut self, name: &str) {
         self.files.remove(name);
     }
 
-    fn begin(&mut self) -> io::Result<()> {
+    fn count_operation(&mut self) -> io::Result<()> {
         let fails = self.fail_from.is_some_and(|from| self.operations >= from);
         self.operations = self.operations.saturating_add(1);
-        if fails { Err(io::Error::other("injected")) } else { Ok(()) }
+        if fails { Err(io::Error::other("injected failure")) } else { Ok(()) }
     }
 }
 
 impl FileStore for MemoryStore {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.files.get(name).map(|file| file.seen.clone()))
+        Ok(self.files.get(name).map(|file| file.visible.clone()))
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let already_failed = self.fail_from.is_some_and(|from| self.operations > from);
-        let outcome = self.begin();
+        let outcome = self.count_operation();
         if already_failed {
             return outcome;
         }
         let offset = usize::try_from(offset).map_err(io::Error::other)?;
         let file = self.files.entry(name.to_owned()).or_default();
-        put(&mut file.seen, offset, bytes);
+        put(&mut file.visible, offset, bytes);
         file.pending.push(Change::Write { offset, bytes: bytes.to_vec() });
         outcome
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        self.begin()?;
+        self.count_operation()?;
         let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
         if let Some(file) = self.files.get_mut(name) {
-            file.seen.truncate(bytes);
+            file.visible.truncate(bytes);
             file.pending.push(Change::Truncate { bytes });
         }
         Ok(())
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.begin()?;
+        self.count_operation()?;
         if let Some(file) = self.files.get_mut(name) {
-            file.synced = Some(file.seen.clone());
+            file.synced = Some(file.visible.clone());
             file.pending.clear();
         }
         Ok(())
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        self.begin()?;
+        self.count_operation()?;
         let file = self.files.remove(from).ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
         self.files.insert(to.to_owned(), file);
         Ok(())
@@ -151,13 +156,13 @@ fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     if content.len() < end {
         content.resize(end, 0);
     }
-    if let Some(place) = content.get_mut(offset..end) {
-        place.copy_from_slice(bytes);
+    if let Some(target) = content.get_mut(offset..end) {
+        target.copy_from_slice(bytes);
     }
 }
 
-/// Applies all, none or some sectors of a change.
-fn keep_some(content: &mut Vec<u8>, change: Change, random: &mut SplitMix64) {
+/// Applies all, none or a random subset of the sectors of a change.
+fn apply_partially(content: &mut Vec<u8>, change: Change, random: &mut SplitMix64) {
     match change {
         Change::Truncate { bytes } => {
             if random.below(2) == 0 {
@@ -171,14 +176,14 @@ fn keep_some(content: &mut Vec<u8>, change: Change, random: &mut SplitMix64) {
                 let mut at = offset;
                 let mut rest = bytes.as_slice();
                 while !rest.is_empty() {
-                    // Up to the next border of a sector.
+                    // Take the bytes up to the next sector boundary.
                     let used = at.checked_rem(SECTOR_BYTES).unwrap_or(0);
-                    let room = SECTOR_BYTES.saturating_sub(used).min(rest.len());
-                    let (sector, after) = rest.split_at(room);
+                    let length = SECTOR_BYTES.saturating_sub(used).min(rest.len());
+                    let (sector, after) = rest.split_at(length);
                     if random.below(2) == 0 {
                         put(content, at, sector);
                     }
-                    at = at.saturating_add(room);
+                    at = at.saturating_add(length);
                     rest = after;
                 }
             }
@@ -186,29 +191,29 @@ fn keep_some(content: &mut Vec<u8>, change: Change, random: &mut SplitMix64) {
     }
 }
 
-/// A store that the test or simulation keeps a hand on while a node writes to it.
+/// A shared store, which a test or simulation can inspect while a node writes to it.
 impl FileStore for Arc<Mutex<MemoryStore>> {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        held(self)?.read(name)
+        lock_store(self)?.read(name)
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        held(self)?.write(name, offset, bytes)
+        lock_store(self)?.write(name, offset, bytes)
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
-        held(self)?.truncate(name, bytes)
+        lock_store(self)?.truncate(name, bytes)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        held(self)?.sync(name)
+        lock_store(self)?.sync(name)
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        held(self)?.rename(from, to)
+        lock_store(self)?.rename(from, to)
     }
 }
 
-fn held(store: &Mutex<MemoryStore>) -> io::Result<MutexGuard<'_, MemoryStore>> {
-    store.lock().map_err(|_| io::Error::other("a thread panicked while it held the store"))
+fn lock_store(store: &Mutex<MemoryStore>) -> io::Result<MutexGuard<'_, MemoryStore>> {
+    store.lock().map_err(|_| io::Error::other("store mutex is poisoned"))
 }

@@ -1,51 +1,54 @@
-//! The files of agreement, and the little that is asked of a disk.
-mod folder;
+//! The consensus files, and the storage interface through which they are accessed.
+mod directory;
 mod memory;
 mod open;
 
-pub use folder::FolderStore;
+pub use directory::DirectoryStore;
 pub use memory::{MemoryStore, SECTOR_BYTES};
-pub use open::{ConsensusFiles, MissingRecord, Recovered};
+pub use open::{ConsensusFiles, MissingSignState, RecoveredState};
 
 use crate::error::ConsensusError;
 use std::io;
 
-/// A folder with a few files. A write is visible to the next read at once and on disk after the file's next sync; until
-/// then a power loss may keep it, lose it, or keep some of its sectors.
+/// A directory of files with explicit syncs.
+///
+/// A write is visible to reads immediately and is durable after the next sync of its file. Until then, a power loss may
+/// keep it, lose it, or keep only some of its sectors.
 pub trait FileStore: Send {
-    /// The whole file; `None` if there is none.
+    /// Reads the whole file. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns the underlying I/O error.
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>>;
 
-    /// Writes at an offset; the file is made, and grows, as needed. Gaps read as zero.
+    /// Writes at an offset, creating or extending the file as needed. Gaps read as zeros.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns the underlying I/O error.
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Cuts the file to a length. A file that is shorter, or not there, stays as it is.
+    /// Truncates the file to a length. Does nothing if the file is shorter or does not exist.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns the underlying I/O error.
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()>;
 
-    /// Returns when the file's content, its length and its name survive a power loss.
+    /// Makes the file's contents, length and directory entry durable.
     ///
     /// # Errors
-    /// Those of the disk. What was written since the last sync is then in doubt for good.
+    /// Returns the underlying I/O error. The state of all writes since the last sync is then unknown, even if a retry
+    /// succeeds.
     fn sync(&mut self, name: &str) -> io::Result<()>;
 
-    /// Gives a synced file its name, in place of what has that name. When this returns, the name survives a power loss; if
-    /// the power goes before, either name may be there, and the content is whole under it.
+    /// Atomically and durably renames a synced file, replacing any file named `to`. After a power loss during the call,
+    /// the complete file exists under one of the two names.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns the underlying I/O error.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 }
 
-/// Adds the file's name and what was tried to an error of the disk.
+/// Returns a function that adds the file name and the operation to an I/O error.
 pub(crate) fn file_error(name: &str, action: &'static str) -> impl FnOnce(io::Error) -> ConsensusError {
     let file = name.to_owned();
     move |source| ConsensusError::File { file, action, source }

@@ -1,125 +1,127 @@
-//! Opening the files after a start, and writing to them.
+//! Recovers the WAL and the sign state at startup, and writes to them.
 use super::FileStore;
 use crate::{
     error::ConsensusError,
-    log::{LogFile, RecoveredLog},
     persist::Persist,
-    record::{RecordFile, SigningState},
+    sign_state::{SignState, SignStateFile},
     signing::{ChainIdentity, PublicKey},
+    wal::{RecoveredWal, WalFile},
 };
 use bytes::Bytes;
 
-/// What to do where a validator has no signing record.
+/// The policy for a validator whose sign state file does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingRecord {
-    /// Refuse: it may have signed, and nobody knows what.
-    Refuse,
-    /// This key has never signed on this chain: somebody who knows says so, or the chain is at its first block and there is
-    /// no log either. Sign nothing up to this height.
+pub enum MissingSignState {
+    /// Return an error, because the key may have signed unknown messages.
+    Fail,
+    /// Create a new sign state. This is safe only if the key has not signed above the watermark: for example, the
+    /// operator confirmed that it is unused, or the chain is at its first block and there is no WAL.
     Create {
-        /// The height; 0 on a new chain.
-        silent_through: u64,
+        /// The last height at which signing is disabled, or 0 on a new chain.
+        low_watermark: u64,
     },
 }
 
-/// What the files held.
+/// The contents of the consensus files at startup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Recovered {
-    /// Records of the height that was being worked on.
-    pub log: RecoveredLog,
-    /// What was signed last; `None` without a key.
-    pub signing: Option<SigningState>,
+pub struct RecoveredState {
+    /// The WAL records of the height that was in progress.
+    pub wal: RecoveredWal,
+    /// The sign state, or `None` if the node has no key.
+    pub signing: Option<SignState>,
 }
 
-/// The log and the signing record of a node, open for writing.
+/// A node's WAL and sign state file, open for writing.
 pub struct ConsensusFiles {
     store: Box<dyn FileStore>,
-    log: LogFile,
-    record: Option<RecordFile>,
-    /// A write has failed: nobody knows what is on disk.
-    is_broken: bool,
+    wal: WalFile,
+    sign_state: Option<SignStateFile>,
+    /// Whether a write has failed, which leaves the state on disk unknown.
+    is_poisoned: bool,
 }
 
 impl ConsensusFiles {
-    /// Opens the files, and makes those that may be made. Without a key there is a log and no record.
+    /// Opens the files, creating them where permitted. A node without a key has a WAL but no sign state.
+    ///
+    /// A corrupt WAL is not an error. It is reported in [`RecoveredWal::is_corrupt`].
     ///
     /// # Errors
-    /// [`ConsensusError::SigningRecordMissing`], [`ConsensusError::SigningRecordDamaged`],
-    /// [`ConsensusError::SigningRecordForeign`]: this key must not sign until an operator has decided.
-    /// [`ConsensusError::File`]. A damaged log is no error here: see [`RecoveredLog::damaged`].
+    /// Returns [`ConsensusError::SignStateMissing`], [`ConsensusError::SignStateCorrupt`] or
+    /// [`ConsensusError::SignStateMismatch`] if the key must not sign until an operator intervenes, and
+    /// [`ConsensusError::File`] if I/O fails.
     pub fn open(
         mut store: Box<dyn FileStore>,
         chain: &ChainIdentity,
         key: Option<&PublicKey>,
-        missing: MissingRecord,
-    ) -> Result<(Self, Recovered), ConsensusError> {
-        let (mut record, mut signing) = (None, None);
+        missing: MissingSignState,
+    ) -> Result<(Self, RecoveredState), ConsensusError> {
+        let (mut sign_state, mut signing) = (None, None);
         if let Some(key) = key {
-            let (file, state) = RecordFile::open_or_create(store.as_mut(), chain, key, missing)?;
-            (record, signing) = (Some(file), Some(state));
+            let (file, state) = SignStateFile::open_or_create(store.as_mut(), chain, key, missing)?;
+            (sign_state, signing) = (Some(file), Some(state));
         }
-        let (log, mut recovered) = LogFile::open(store.as_mut())?;
+        let (wal, mut recovered) = WalFile::open(store.as_mut())?;
         if let Some(signing) = &signing {
-            recovered.require(signing.height, signing.log_records);
+            recovered.require(signing.height, signing.wal_records);
         }
-        Ok((Self { store, log, record, is_broken: false }, Recovered { log: recovered, signing }))
+        Ok((Self { store, wal, sign_state, is_poisoned: false }, RecoveredState { wal: recovered, signing }))
     }
 
-    /// Carries out [`crate::Action::Persist`].
+    /// Executes [`crate::Action::Persist`].
     ///
     /// # Errors
-    /// [`ConsensusError::File`]: the process must end, since nobody knows what is on disk.
+    /// Returns [`ConsensusError::File`] if I/O fails. The process must then exit, because the state on disk is unknown.
     pub fn persist(&mut self, persist: &Persist) -> Result<(), ConsensusError> {
-        self.unless_broken(|files| files.write(persist))
+        self.unless_poisoned(|files| files.write(persist))
     }
 
-    /// Makes records of the log durable at once: for [`crate::ValidatorSigner::save`].
+    /// Appends records to the WAL and syncs it, on behalf of [`crate::ValidatorSigner::save`].
     ///
     /// # Errors
-    /// As [`Self::persist`], which fails too from then on.
+    /// Returns the same errors as [`Self::persist`]. After a failure, all later writes fail too.
     pub fn save(&mut self, height: u64, records: &[Bytes]) -> Result<(), ConsensusError> {
-        self.unless_broken(|files| {
-            files.log.append(files.store.as_mut(), height, records)?;
-            files.log.sync(files.store.as_mut())
+        self.unless_poisoned(|files| {
+            files.wal.append(files.store.as_mut(), height, records)?;
+            files.wal.sync(files.store.as_mut())
         })
     }
 
-    /// Reads the log as a restarted node would: for [`crate::Event::SignerBack`].
+    /// Reopens and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`].
     ///
     /// # Errors
-    /// [`ConsensusError::File`].
-    pub fn read_log(&mut self) -> Result<RecoveredLog, ConsensusError> {
-        let (log, recovered) = LogFile::open(self.store.as_mut())?;
-        self.log = log;
+    /// Returns [`ConsensusError::File`] if I/O fails.
+    pub fn read_wal(&mut self) -> Result<RecoveredWal, ConsensusError> {
+        let (wal, recovered) = WalFile::open(self.store.as_mut())?;
+        self.wal = wal;
         Ok(recovered)
     }
 
-    fn unless_broken(
+    fn unless_poisoned(
         &mut self,
         write: impl FnOnce(&mut Self) -> Result<(), ConsensusError>,
     ) -> Result<(), ConsensusError> {
-        if self.is_broken {
-            return Err(ConsensusError::RecordBroken);
+        if self.is_poisoned {
+            return Err(ConsensusError::WriteFailed);
         }
         let written = write(self);
-        self.is_broken = written.is_err();
+        self.is_poisoned = written.is_err();
         written
     }
 
     fn write(&mut self, persist: &Persist) -> Result<(), ConsensusError> {
         let store = self.store.as_mut();
-        self.log.append(store, persist.height, &persist.records)?;
+        self.wal.append(store, persist.height, &persist.records)?;
         if let Some(state) = &persist.signed {
-            // The log first: the record says how much of it must be there.
-            self.log.sync(store)?;
-            if let Some(record) = &mut self.record {
-                record.write(store, state)?;
+            // Sync the WAL first, because the sign state records how many WAL records must exist.
+            self.wal.sync(store)?;
+            if let Some(sign_state) = &mut self.sign_state {
+                sign_state.write(store, state)?;
             }
         }
         Ok(())
     }
 
-    /// Gives the store back: to lose its power, or to look at it.
+    /// Returns the underlying store, so that a test can inspect it or simulate a power loss.
     pub fn into_store(self) -> Box<dyn FileStore> {
         self.store
     }

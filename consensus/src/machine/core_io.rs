@@ -1,24 +1,28 @@
-//! Between the machine and the core: inputs in, outputs carried out.
+//! Feeds inputs to the Tendermint core and executes its outputs.
 use super::{
     Machine,
-    height::{Height, Phase},
+    height::{HeightPhase, HeightState},
     timers::Timer,
 };
 use crate::{
     action::Action,
-    core::{CoreInput, CoreOutput, Outgoing, Tools},
+    core::{CoreInput, CoreOutput, EffectHandler, OutgoingMessage},
     gossip::GossipMessage,
-    log::{LogEntry, wait_step},
-    notice::{Notice, SilenceReason, Step},
-    record::SignedStep,
+    notice::{Notice, SigningDisabledReason, Step},
+    sign_state::SignedStep,
     signing::VoteKind,
-    timing::{MISSED_TURNS_DEAD, NOTHING_MS_MAX, NOTHING_STEP_MS, REPEAT_JITTER_MS, repeat_ms, wait_ms},
+    timing::{
+        MISSED_SLOTS_OFFLINE, NIL_ROUND_MS_MAX, NIL_ROUND_STEP_MS, REBROADCAST_JITTER_MS, rebroadcast_ms,
+        step_timeout_ms,
+    },
+    wal::{WalEntry, timeout_step},
 };
 use alloy_primitives::Address;
 use arc_malachitebft_core_consensus::Input;
 use arc_malachitebft_core_types::{Round, Timeout, TimeoutKind};
 
-/// A proposer sends its block again at most this often a round: who lacks it then will fetch it when it is decided.
+/// The maximum number of times per round that a proposer rebroadcasts its block. Nodes that still lack the block
+/// download it after it is decided.
 const RESTREAMS_PER_ROUND_MAX: u32 = 4;
 
 impl Machine {
@@ -26,33 +30,35 @@ impl Machine {
     pub(super) fn start_core(&mut self, is_restart: bool) {
         let Some(height) = &mut self.height else { return };
         let (core, journal) = height.core_and_journal(&mut self.records);
-        let mut tools = Tools { chain: &self.settings.chain, guard: self.guard.as_mut(), journal, outputs: Vec::new() };
-        let outputs = core.start(is_restart, &mut tools);
-        self.carry_out(outputs);
+        let mut handler =
+            EffectHandler { chain: &self.settings.chain, guard: self.guard.as_mut(), journal, outputs: Vec::new() };
+        let outputs = core.start(is_restart, &mut handler);
+        self.handle_outputs(outputs);
     }
 
-    /// Gives the core an input that was verified, or keeps it until the height has begun.
+    /// Passes a verified input to the core, or queues it if the height has not started.
     pub(super) fn feed(&mut self, input: CoreInput) {
         let Some(height) = &mut self.height else { return };
         match height.phase {
-            Phase::Waiting | Phase::Replaying => return super::gossip::queue(&mut height.queued, input),
-            Phase::Decided => return,
-            Phase::Running => {}
+            HeightPhase::Waiting | HeightPhase::Replaying => return super::gossip::queue(&mut height.queued, input),
+            HeightPhase::Decided => return,
+            HeightPhase::Running => {}
         }
         let (core, journal) = height.core_and_journal(&mut self.records);
-        let mut tools = Tools { chain: &self.settings.chain, guard: self.guard.as_mut(), journal, outputs: Vec::new() };
-        let outputs = core.input(input, &mut tools);
-        self.carry_out(outputs);
-        self.judge_again();
+        let mut handler =
+            EffectHandler { chain: &self.settings.chain, guard: self.guard.as_mut(), journal, outputs: Vec::new() };
+        let outputs = core.input(input, &mut handler);
+        self.handle_outputs(outputs);
+        self.reevaluate();
     }
 
-    fn carry_out(&mut self, outputs: Vec<CoreOutput>) {
+    fn handle_outputs(&mut self, outputs: Vec<CoreOutput>) {
         for output in outputs {
-            self.carry_out_one(output);
+            self.handle_output(output);
         }
     }
 
-    fn carry_out_one(&mut self, output: CoreOutput) {
+    fn handle_output(&mut self, output: CoreOutput) {
         let Some(height) = &mut self.height else { return };
         let number = height.number;
         match output {
@@ -62,12 +68,12 @@ impl Machine {
                     self.timers.cancel(timer);
                 }
             }
-            CoreOutput::Schedule(timeout) => self.schedule_wait(&timeout),
+            CoreOutput::Schedule(timeout) => self.schedule_timeout(&timeout),
             CoreOutput::Round { round, proposer } => self.on_round(round, proposer),
             CoreOutput::Publish(outgoing) => self.send(outgoing),
             CoreOutput::Restream { block_hash } => self.stream(block_hash),
-            CoreOutput::Build { round } if !height.is_replay => self.ask_for_block(round),
-            // A replay asks for a block where it ends, if it has none.
+            CoreOutput::Build { round } if !height.is_replay => self.request_block(round),
+            // `resume_proposal` requests a block after the replay if one is still needed.
             CoreOutput::Build { .. } => {}
             CoreOutput::Decide(certificate) => self.decide(certificate),
             CoreOutput::Evidence(evidence) => {
@@ -76,61 +82,61 @@ impl Machine {
             CoreOutput::Unsigned { round, error } => self.on_unsigned(round, &error),
             CoreOutput::Failed(reason) => {
                 let is_replay = height.is_replay;
-                self.notice(Notice::CoreRefused { height: number, reason });
+                self.notice(Notice::CoreError { height: number, reason });
                 if is_replay {
-                    self.silence(SilenceReason::LogDamaged);
+                    self.disable_signing(SigningDisabledReason::WalCorrupt);
                 }
             }
         }
     }
 
-    /// Asks the node for a block to propose.
-    pub(super) fn ask_for_block(&mut self, round: u32) {
+    /// Asks the driver to build a block for this round.
+    pub(super) fn request_block(&mut self, round: u32) {
         let Some(height) = &self.height else { return };
-        let budget_ms = wait_ms(Step::Propose, round, false);
+        let budget_ms = step_timeout_ms(Step::Propose, round, false);
         self.actions.push(Action::Build { height: height.number, round, budget_ms });
     }
 
-    fn schedule_wait(&mut self, timeout: &Timeout) {
+    fn schedule_timeout(&mut self, timeout: &Timeout) {
         let Some(timer) = round_timer(timeout) else { return };
-        let wait_ms = match timer {
-            Timer::Wait { step, round } => {
+        let step_timeout_ms = match timer {
+            Timer::Timeout { step, round } => {
                 let proposer = self.height.as_ref().map(|height| height.core.proposer(round)).unwrap_or_default();
                 let missed = self.missed.get(&proposer).copied().unwrap_or(0);
-                let is_over = |height: &Height| height.core.has_nil_precommits(round);
-                // Two thirds precommitted nothing: nothing can be decided in this round, and there is nothing to wait for. But what all
-                // refuse again and again must not fill log and network.
+                let is_over = |height: &HeightState| height.core.has_nil_precommits(round);
+                // A quorum precommitted nil, so this round cannot decide and the full timeout is unnecessary. A short
+                // backoff keeps repeatedly rejected proposals from flooding the WAL and the network.
                 if step == Step::Precommit && self.height.as_ref().is_some_and(is_over) {
-                    NOTHING_STEP_MS.saturating_mul(round.into()).min(NOTHING_MS_MAX)
+                    NIL_ROUND_STEP_MS.saturating_mul(round.into()).min(NIL_ROUND_MS_MAX)
                 } else {
-                    wait_ms(step, round, missed >= MISSED_TURNS_DEAD)
+                    step_timeout_ms(step, round, missed >= MISSED_SLOTS_OFFLINE)
                 }
             }
             _ => {
-                let repeated = self.height.as_ref().map_or(0, |height| height.repeated);
-                repeat_ms(repeated).saturating_add(self.random.below(REPEAT_JITTER_MS))
+                let rebroadcasts = self.height.as_ref().map_or(0, |height| height.rebroadcasts);
+                rebroadcast_ms(rebroadcasts).saturating_add(self.random.below(REBROADCAST_JITTER_MS))
             }
         };
-        self.timers.set(timer, self.now.monotonic_ms.saturating_add(wait_ms));
+        self.timers.set(timer, self.now.monotonic_ms.saturating_add(step_timeout_ms));
     }
 
-    /// A wait of the current round is over.
-    pub(super) fn on_wait_ended(&mut self, step: Step, round: u32) {
-        let Some(height) = self.height.as_ref().filter(|height| height.phase == Phase::Running) else { return };
+    /// Handles the expiry of a step timeout.
+    pub(super) fn on_timeout(&mut self, step: Step, round: u32) {
+        let Some(height) = self.height.as_ref().filter(|height| height.phase == HeightPhase::Running) else { return };
         let number = height.number;
         self.notice(Notice::Timeout { height: number, round, step });
-        let entry = LogEntry::WaitEnded { step, round };
+        let entry = WalEntry::Timeout { step, round };
         if let Some(input) = entry.to_input(number) {
             self.feed(input);
         }
     }
 
-    /// The current round lasts: say again what was said.
-    pub(super) fn on_repeat(&mut self, round: u32) {
-        let Some(height) = self.height.as_mut().filter(|height| height.phase == Phase::Running) else { return };
+    /// Rebroadcasts this node's messages while the round is undecided.
+    pub(super) fn on_rebroadcast(&mut self, round: u32) {
+        let Some(height) = self.height.as_mut().filter(|height| height.phase == HeightPhase::Running) else { return };
         let own = height.own_proposal.filter(|own| Some(own.round) == height.core.round());
-        let own = own.filter(|_| height.repeated < RESTREAMS_PER_ROUND_MAX);
-        height.repeated = height.repeated.saturating_add(1);
+        let own = own.filter(|_| height.rebroadcasts < RESTREAMS_PER_ROUND_MAX);
+        height.rebroadcasts = height.rebroadcasts.saturating_add(1);
         if let Some(proposal) = own {
             self.stream(proposal.block_hash);
             self.publish(&GossipMessage::Proposal(proposal));
@@ -139,15 +145,16 @@ impl Machine {
     }
 
     fn on_round(&mut self, round: u32, proposer: Address) {
-        self.count_missed_turn(round);
+        self.count_missed_proposal(round);
         let Some(height) = &mut self.height else { return };
-        height.repeated = 0;
+        height.rebroadcasts = 0;
         let (number, ours) = (height.number, proposer == self.address);
         self.notice(Notice::Round { height: number, round, proposer, ours });
     }
 
-    /// Counts the turn before `round` as missed, once, if its proposer was not heard of.
-    pub(super) fn count_missed_turn(&mut self, round: u32) {
+    /// Counts the round before `round` as a missed proposer slot if nothing arrived from its proposer. Each round is
+    /// counted at most once.
+    pub(super) fn count_missed_proposal(&mut self, round: u32) {
         let Some(last) = round.checked_sub(1) else { return };
         let Some(height) = &mut self.height else { return };
         if height.is_replay || height.proposed.contains(&last) || height.missed >= Some(last) {
@@ -157,11 +164,11 @@ impl Machine {
         let (number, proposer) = (height.number, height.core.proposer(last));
         let missed = self.missed.entry(proposer).or_default();
         *missed = missed.saturating_add(1);
-        let in_a_row = *missed;
-        self.notice(Notice::MissedTurn { height: number, round: last, proposer, in_a_row });
+        let consecutive = *missed;
+        self.notice(Notice::MissedProposal { height: number, round: last, proposer, consecutive });
     }
 
-    /// The proposer of a round was heard of. A faulty one has to show a good block before that counts.
+    /// Records that the proposer of a round is online. A faulty proposer must first propose a valid block.
     pub(super) fn on_proposer_alive(&mut self, round: u32, proposer: Address) {
         if self.faulty.contains(&proposer) {
             return;
@@ -172,8 +179,8 @@ impl Machine {
         }
     }
 
-    /// A validator proved to be faulty: it signed twice, or showed what is no block. Its turns of this height count as missed,
-    /// so that the others soon wait for it no longer than for a dead one.
+    /// Marks a validator as faulty because it double signed or sent an invalid block. Its proposer slots at this height
+    /// count as missed, so it soon gets the same short timeout as an offline proposer.
     pub(super) fn on_fault(&mut self, validator: Address) {
         self.faulty.insert(validator);
         if let Some(height) = &mut self.height {
@@ -182,17 +189,17 @@ impl Machine {
         }
     }
 
-    /// A validator showed a good block.
-    pub(super) fn on_good_turn(&mut self, proposer: &Address) {
+    /// Clears a validator's fault and missed slots after it proposed a valid block.
+    pub(super) fn on_valid_block(&mut self, proposer: &Address) {
         self.faulty.remove(proposer);
         self.missed.remove(proposer);
     }
 
-    /// Sends what the core wants sent; with a proposal of ours, its block.
-    fn send(&mut self, outgoing: Outgoing) {
+    /// Broadcasts a message from the core. A fresh proposal from this node is preceded by its block parts.
+    fn send(&mut self, outgoing: OutgoingMessage) {
         let Some(height) = &mut self.height else { return };
         let message = match outgoing {
-            Outgoing::Vote(vote) => {
+            OutgoingMessage::Vote(vote) => {
                 if vote.validator == self.address {
                     let step = match vote.kind {
                         VoteKind::Prevote => SignedStep::Prevote,
@@ -202,7 +209,7 @@ impl Machine {
                 }
                 GossipMessage::Vote(vote)
             }
-            Outgoing::Proposal(proposal) => {
+            OutgoingMessage::Proposal(proposal) => {
                 if proposal.proposer == self.address {
                     let digest = proposal.digest(&self.settings.chain);
                     height.own.insert((SignedStep::Proposal, proposal.round, digest));
@@ -214,18 +221,18 @@ impl Machine {
                 }
                 GossipMessage::Proposal(proposal)
             }
-            Outgoing::Polka(polka) => GossipMessage::Polka(polka),
-            Outgoing::RoundProof(proof) => GossipMessage::RoundProof(proof),
+            OutgoingMessage::Polka(polka) => GossipMessage::Polka(polka),
+            OutgoingMessage::RoundProof(proof) => GossipMessage::RoundProof(proof),
         };
         self.publish(&message);
     }
 }
 
-/// The timer of a wait of the core.
+/// Returns the timer that corresponds to a core timeout.
 fn round_timer(timeout: &Timeout) -> Option<Timer> {
     let round = timeout.round.as_u32()?;
     match timeout.kind {
-        TimeoutKind::Rebroadcast => Some(Timer::Repeat { round }),
-        kind => wait_step(kind).map(|step| Timer::Wait { step, round }),
+        TimeoutKind::Rebroadcast => Some(Timer::Rebroadcast { round }),
+        kind => timeout_step(kind).map(|step| Timer::Timeout { step, round }),
     }
 }

@@ -1,18 +1,18 @@
-//! Messages of the next height: others may be there already.
+//! Buffers messages for the next height, which other nodes may have reached already.
 use crate::{PeerId, event::Topic};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Messages that wait for the next height.
+/// The maximum number of buffered messages.
 pub(crate) const EARLY_MESSAGES_MAX: usize = 4096;
-/// Those of one peer among them: it cannot crowd out the others.
+/// The maximum number of buffered messages per peer, so that one peer cannot crowd out the others.
 pub(crate) const EARLY_PEER_MESSAGES_MAX: usize = EARLY_MESSAGES_MAX / 4;
-/// Their bytes: a largest body in parts, and votes.
+/// The maximum total size of buffered messages, in bytes. It fits the parts of the largest block and the votes.
 pub(crate) const EARLY_BYTES_MAX: usize = 24 << 20;
-/// Bytes of one peer among them, for the same reason.
+/// The maximum size of buffered messages per peer, in bytes.
 pub(crate) const EARLY_PEER_BYTES_MAX: usize = EARLY_BYTES_MAX / 2;
 
-/// A message that waits, without a verdict so far.
+/// A buffered message that has not received a verdict.
 #[derive(Debug, Clone)]
 pub(super) struct EarlyMessage {
     pub(super) id: u64,
@@ -21,19 +21,19 @@ pub(super) struct EarlyMessage {
     pub(super) bytes: Bytes,
 }
 
-/// Messages of the height after the current one, unchecked, in the order in which they came.
+/// Unverified messages for the next height, in arrival order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct EarlyMessages {
     waiting: Vec<EarlyMessage>,
     bytes: usize,
-    /// Messages and bytes of each peer that has some.
-    of_peers: BTreeMap<PeerId, (usize, usize)>,
+    /// The message count and total bytes of each peer.
+    per_peer: BTreeMap<PeerId, (usize, usize)>,
 }
 
 impl EarlyMessages {
-    /// Keeps a message if there is room.
+    /// Buffers a message. Returns `false` if that would exceed a limit.
     pub(super) fn push(&mut self, message: EarlyMessage) -> bool {
-        let (messages, bytes) = self.of_peers.get(&message.peer).copied().unwrap_or_default();
+        let (messages, bytes) = self.per_peer.get(&message.peer).copied().unwrap_or_default();
         let (messages, bytes) = (messages.saturating_add(1), bytes.saturating_add(message.bytes.len()));
         let all_bytes = self.bytes.saturating_add(message.bytes.len());
         let fits = self.waiting.len() < EARLY_MESSAGES_MAX
@@ -42,13 +42,13 @@ impl EarlyMessages {
             && bytes <= EARLY_PEER_BYTES_MAX;
         if fits {
             self.bytes = all_bytes;
-            self.of_peers.insert(message.peer.clone(), (messages, bytes));
+            self.per_peer.insert(message.peer.clone(), (messages, bytes));
             self.waiting.push(message);
         }
         fits
     }
 
-    /// Takes all.
+    /// Removes and returns all messages.
     pub(super) fn take(&mut self) -> Vec<EarlyMessage> {
         std::mem::take(self).waiting
     }
@@ -64,21 +64,21 @@ mod tests {
     }
 
     #[test]
-    fn one_peer_has_a_quarter_of_the_places_and_all_together_have_all() {
+    fn limits_message_count_per_peer_and_in_total() {
         let mut early = EarlyMessages::default();
         for peer in 0..4 {
             for _ in 0..EARLY_PEER_MESSAGES_MAX {
                 assert!(early.push(message(peer, 1)));
             }
-            assert!(!early.push(message(peer, 1)), "one more of peer {peer}");
+            assert!(!early.push(message(peer, 1)), "peer {peer} should be at its limit");
         }
-        assert!(!early.push(message(9, 1)), "there is no place left");
+        assert!(!early.push(message(9, 1)), "the buffer should be full");
         assert_eq!(early.take().len(), EARLY_MESSAGES_MAX);
-        assert!(early.push(message(0, 1)), "what was taken counts no more");
+        assert!(early.push(message(0, 1)), "draining should reset the limits");
     }
 
     #[test]
-    fn one_peer_has_half_of_the_bytes_and_all_together_have_all() {
+    fn limits_bytes_per_peer_and_in_total() {
         let mut early = EarlyMessages::default();
         assert!(early.push(message(0, EARLY_PEER_BYTES_MAX)));
         assert!(!early.push(message(0, 1)));

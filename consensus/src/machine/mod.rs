@@ -1,14 +1,14 @@
-//! The machine: one step an event.
+//! The consensus state machine, which processes one event per step.
 mod blocks;
 mod core_io;
 mod decide;
 mod early;
 mod gossip;
-mod heard;
 mod height;
-mod patience;
 mod replay;
+mod seen;
 mod signer;
+mod spam;
 mod stall;
 #[cfg(test)]
 mod tests;
@@ -19,131 +19,133 @@ use crate::{
     action::Action,
     core::CoreSet,
     event::{Event, Now, Topic},
-    files::Recovered,
+    files::RecoveredState,
     gossip::GossipMessage,
-    log::LogEntry,
-    notice::{Notice, SilenceReason},
+    notice::{Notice, SigningDisabledReason},
     persist::Persist,
     random::SplitMix64,
-    record::{SignedStep, SigningGuard},
+    sign_state::{SignedStep, SigningGuard},
     signing::{ChainIdentity, Signer, ValidatorSigner, Verifier, consensus_address},
     sync::{SyncClient, SyncServer},
+    wal::WalEntry,
 };
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use early::EarlyMessages;
-use height::{Height, Phase};
-use patience::Patience;
+use height::{HeightPhase, HeightState};
+use spam::SpamLimiter;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 use timers::{Timer, Timers};
 
-/// What does not change while a node runs.
+/// The configuration of a [`Machine`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
-    /// The chain that is agreed on.
+pub struct ConsensusSettings {
+    /// The identity of the chain.
     pub chain: ChainIdentity,
-    /// Shortest time from the beginning of one height to the next, milliseconds.
+    /// The minimum time between the starts of two consecutive heights, in milliseconds.
     pub block_period_ms: u64,
-    /// Longest time without a block, milliseconds; 0: no empty blocks.
+    /// The maximum time without a block, in milliseconds. Zero disables empty blocks.
     pub empty_block_period_ms: u64,
-    /// Decides jitter and choices among equals. Best different on each node.
+    /// The seed for jitter and tie-breaking. Each node should use a different one.
     pub seed: u64,
 }
 
-/// Where a node is, for `pervade status` and RPC.
+/// A summary of the consensus state, for `pervade status` and RPC.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MachineStatus {
-    /// Height being worked on; 0 before the first.
+    /// The current height, or 0 before the first [`Event::StartHeight`].
     pub height: u64,
-    /// Its round.
+    /// The current round.
     pub round: u32,
-    /// Its step: `waiting`, `propose`, `prevote`, `precommit` or `decided`.
+    /// The current step: `waiting`, `propose`, `prevote`, `precommit` or `decided`.
     pub step: &'static str,
-    /// Consensus address of the validator whose turn it is.
+    /// The consensus address of the current round's proposer.
     pub proposer: Option<Address>,
-    /// Consensus address of this node's key, if it has one.
+    /// The consensus address of this node's key, if it has one.
     pub address: Option<Address>,
-    /// Whether this node votes at this height.
+    /// Whether this node votes at the current height.
     pub is_voting: bool,
-    /// Highest head that a peer claims.
+    /// The highest head that any peer claims to have.
     pub target: u64,
 }
 
-/// Agreement of one node. See the crate's documentation.
+/// The consensus state machine of one node. The crate documentation explains how to drive it.
 pub struct Machine {
-    settings: Settings,
+    settings: ConsensusSettings,
     verifier: Arc<dyn Verifier>,
     guard: Option<SigningGuard>,
-    /// Consensus address of our key; zero without one, which is no validator's.
+    /// This node's consensus address. Without a key it is zero, which matches no validator.
     address: Address,
     random: SplitMix64,
     now: Now,
-    height: Option<Height>,
-    recovered: Recovered,
-    /// The log of this height lost what signatures stand on.
-    damaged_height: Option<u64>,
-    key_is_elsewhere: bool,
-    signer_is_away: bool,
+    height: Option<HeightState>,
+    recovered: RecoveredState,
+    /// The height at which the WAL lost records that signatures depend on.
+    corrupt_wal_height: Option<u64>,
+    key_in_use_elsewhere: bool,
+    signer_is_unavailable: bool,
     timers: Timers,
     alarm_ms: Option<u64>,
-    /// Turns that validators missed in a row.
+    /// The number of consecutive proposer slots that each validator has missed.
     missed: BTreeMap<Address, u32>,
-    /// Members of the set that proved to be faulty, and have shown no good block since.
+    /// The validators that misbehaved and have not proposed a valid block since.
     faulty: BTreeSet<Address>,
     early: EarlyMessages,
-    patience: Patience,
+    spam_limiter: SpamLimiter,
     sync: SyncClient,
     server: SyncServer,
     work_is_pending: bool,
-    last_begun_ms: Option<u64>,
-    /// The last height ended by a fetched block, or none has ended yet.
+    last_started_ms: Option<u64>,
+    /// Whether the last height was decided by block sync, or no height has been decided yet.
     has_fetched: bool,
-    /// Makes repeated messages differ.
+    /// A counter that makes each rebroadcast unique.
     repeat: u16,
-    /// Of this step: done before, written down, sent after, done after.
+    /// The output of the current step, which is emitted in this order: verdicts, WAL records, messages, other actions.
     verdicts: Vec<Action>,
     records: Vec<Bytes>,
     messages: Vec<Action>,
     actions: Vec<Action>,
-    /// Place and digest that the signing record on disk has.
+    /// The position and digest of the sign state on disk.
     recorded: ((u64, u32, SignedStep), B256),
 }
 
 impl Machine {
-    /// A machine that goes on where the files of the node ended. With a `signer`, `recovered` is of that key.
+    /// Creates a state machine that resumes from the recovered files. If there is a `signer`, `recovered` must belong
+    /// to its key.
     pub fn new(
-        settings: Settings,
+        settings: ConsensusSettings,
         signer: Option<Box<dyn Signer>>,
         verifier: Arc<dyn Verifier>,
-        recovered: Recovered,
+        recovered: RecoveredState,
     ) -> Self {
         let state = recovered.signing.unwrap_or_default();
         Self::with_guard(settings, signer.map(|signer| SigningGuard::new(signer, state)), verifier, recovered)
     }
 
-    /// A machine whose validator has its key elsewhere. With a signer that keeps the signing record itself, `recovered` has none.
+    /// Creates a state machine whose key is held by an external signer. If the signer maintains its own sign state,
+    /// `recovered` contains none.
     pub fn with_signer(
-        settings: Settings,
+        settings: ConsensusSettings,
         signer: Box<dyn ValidatorSigner>,
         verifier: Arc<dyn Verifier>,
-        recovered: Recovered,
+        recovered: RecoveredState,
     ) -> Self {
         let state = recovered.signing.unwrap_or_default();
-        Self::with_guard(settings, Some(SigningGuard::over(signer, state)), verifier, recovered)
+        Self::with_guard(settings, Some(SigningGuard::with_signer(signer, state)), verifier, recovered)
     }
 
     fn with_guard(
-        settings: Settings,
+        settings: ConsensusSettings,
         guard: Option<SigningGuard>,
         verifier: Arc<dyn Verifier>,
-        recovered: Recovered,
+        recovered: RecoveredState,
     ) -> Self {
         let state = recovered.signing.unwrap_or_default();
         let address = guard.as_ref().and_then(|guard| consensus_address(&guard.public_key())).unwrap_or_default();
-        let damaged_height = recovered.log.damaged.then_some(state.height);
+        let corrupt_wal_height = recovered.wal.is_corrupt.then_some(state.height);
         Self {
             random: SplitMix64::new(settings.seed),
             settings,
@@ -153,30 +155,30 @@ impl Machine {
             now: Now::default(),
             height: None,
             recovered,
-            damaged_height,
-            key_is_elsewhere: false,
-            signer_is_away: false,
+            corrupt_wal_height,
+            key_in_use_elsewhere: false,
+            signer_is_unavailable: false,
             timers: Timers::default(),
             alarm_ms: None,
             missed: BTreeMap::new(),
             faulty: BTreeSet::new(),
             early: EarlyMessages::default(),
-            patience: Patience::default(),
+            spam_limiter: SpamLimiter::default(),
             sync: SyncClient::default(),
             server: SyncServer::default(),
             work_is_pending: false,
-            last_begun_ms: None,
+            last_started_ms: None,
             has_fetched: true,
             repeat: 0,
             verdicts: Vec::new(),
             records: Vec::new(),
             messages: Vec::new(),
             actions: Vec::new(),
-            recorded: (state.place(), state.digest),
+            recorded: (state.position(), state.digest),
         }
     }
 
-    /// Takes one event and returns what is to be done, in order.
+    /// Processes one event and returns the actions to execute, in order.
     pub fn step(&mut self, now: Now, event: Event) -> Vec<Action> {
         self.now.monotonic_ms = self.now.monotonic_ms.max(now.monotonic_ms);
         self.now.unix_ms = now.unix_ms;
@@ -188,10 +190,10 @@ impl Machine {
             Event::Built { height, round, block_hash, body } => self.on_built(height, round, block_hash, body),
             Event::Validated { height, block_hash, verdict } => self.on_validated(height, block_hash, verdict),
             Event::PeerHead { peer, head } => self.sync.on_head(peer, head),
-            Event::PeerGone { peer } => self.sync.on_gone(&peer),
+            Event::PeerDisconnected { peer } => self.sync.on_disconnected(&peer),
             Event::Request { id, peer, bytes } => {
-                let answers = self.server.on_request(id, peer, &bytes, self.head());
-                self.actions.extend(answers);
+                let responses = self.server.on_request(id, peer, &bytes, self.head());
+                self.actions.extend(responses);
             }
             Event::BlocksLoaded { id, blocks } => self.actions.extend(self.server.on_loaded(id, blocks)),
             Event::Response { id, peer, bytes } => {
@@ -200,7 +202,7 @@ impl Machine {
                 self.actions.extend(actions);
             }
             Event::RequestFailed { id, .. } => self.sync.on_failed(id, self.current()),
-            Event::SignerBack { log } => self.on_signer_back(log),
+            Event::SignerReconnected { wal } => self.on_signer_reconnected(wal),
         }
         self.fire_timers();
         self.drive_sync();
@@ -208,16 +210,16 @@ impl Machine {
         self.finish()
     }
 
-    /// Where this node is.
+    /// Returns a summary of the consensus state.
     pub fn status(&self) -> MachineStatus {
         let height = self.height.as_ref();
-        let running = height.filter(|height| height.phase == Phase::Running);
+        let running = height.filter(|height| height.phase == HeightPhase::Running);
         MachineStatus {
             height: height.map_or(0, |height| height.number),
             round: running.and_then(|height| height.core.round()).unwrap_or(0),
             step: match height.map(|height| &height.phase) {
-                Some(Phase::Running) => running.map_or("waiting", |height| height.core.step()),
-                Some(Phase::Decided) => "decided",
+                Some(HeightPhase::Running) => running.map_or("waiting", |height| height.core.step()),
+                Some(HeightPhase::Decided) => "decided",
                 _ => "waiting",
             },
             proposer: height.map(|height| height.core.proposer(height.core.round().unwrap_or(0))),
@@ -227,16 +229,16 @@ impl Machine {
         }
     }
 
-    /// Height being worked on, or the next one.
+    /// Returns the lowest undecided height.
     fn current(&self) -> u64 {
         self.head().saturating_add(1)
     }
 
-    /// Last decided height.
+    /// Returns the last decided height.
     fn head(&self) -> u64 {
         match &self.height {
             None => 0,
-            Some(height) if height.phase == Phase::Decided => height.number,
+            Some(height) if height.phase == HeightPhase::Decided => height.number,
             Some(height) => height.number.saturating_sub(1),
         }
     }
@@ -245,42 +247,42 @@ impl Machine {
         self.actions.push(Action::Notice(notice));
     }
 
-    /// Sends a message after what it stands on is written down.
+    /// Queues a message, which is broadcast after this step's WAL records are written.
     fn publish(&mut self, message: &GossipMessage) {
         let topic = if matches!(message, GossipMessage::Part(_)) { Topic::BlockParts } else { Topic::Consensus };
         self.repeat = self.repeat.wrapping_add(1);
         self.messages.push(Action::Publish { topic, bytes: message.encoded(self.repeat) });
     }
 
-    /// Writes an entry to the log.
-    fn record(&mut self, entry: &LogEntry) {
+    /// Queues an entry for the WAL.
+    fn record(&mut self, entry: &WalEntry) {
         if let Some(height) = &mut self.height {
             height.core_and_journal(&mut self.records).1.record(entry);
         }
     }
 
-    /// Ends signing at this height.
-    fn silence(&mut self, reason: SilenceReason) {
+    /// Disables signing for the rest of this height.
+    fn disable_signing(&mut self, reason: SigningDisabledReason) {
         let Some(height) = self.height.as_mut().filter(|height| height.may_sign) else { return };
         height.may_sign = false;
-        height.silence = Some(reason);
-        height.core.silence();
+        height.disabled_reason = Some(reason);
+        height.core.disable_signing();
         let number = height.number;
-        self.notice(Notice::Silent { height: number, reason });
+        self.notice(Notice::SigningDisabled { height: number, reason });
     }
 
     fn fire_timers(&mut self) {
         while let Some(timer) = self.timers.take_due(self.now.monotonic_ms) {
             match timer {
-                Timer::Begin => self.on_begin_due(),
-                Timer::Wait { step, round } => self.on_wait_ended(step, round),
-                Timer::Repeat { round } => self.on_repeat(round),
+                Timer::Start => self.on_start_due(),
+                Timer::Timeout { step, round } => self.on_timeout(step, round),
+                Timer::Rebroadcast { round } => self.on_rebroadcast(round),
                 Timer::Sync => {}
             }
         }
     }
 
-    /// Puts the actions of a step in order, and sets the alarm.
+    /// Orders the actions of the current step and updates the alarm.
     fn finish(&mut self) -> Vec<Action> {
         let mut actions = std::mem::take(&mut self.verdicts);
         let signed = self.signed_state();
@@ -302,26 +304,26 @@ impl Machine {
         actions
     }
 
-    /// The new state of the signing record, if there is a new signature.
-    fn signed_state(&mut self) -> Option<crate::SigningState> {
-        // What a signer with a record of its own has signed is recorded.
-        let (height, guard) = (self.height.as_ref()?, self.guard.as_mut().filter(|guard| !guard.keeps_record())?);
-        let recorded = (guard.state().place(), guard.state().digest);
+    /// Returns the sign state to persist, if this step produced a new signature.
+    fn signed_state(&mut self) -> Option<crate::SignState> {
+        // A signer that maintains its own sign state has already persisted it.
+        let (height, guard) = (self.height.as_ref()?, self.guard.as_mut().filter(|guard| !guard.owns_sign_state())?);
+        let recorded = (guard.state().position(), guard.state().digest);
         if recorded == self.recorded || guard.state().height != height.number {
             return None;
         }
         self.recorded = recorded;
-        let block = |(round, block_hash)| crate::record::BlockAtRound { round, block_hash };
+        let block = |(round, block_hash)| crate::sign_state::BlockAtRound { round, block_hash };
         let (locked, valid) = (height.core.locked().map(block), height.core.valid().map(block));
         let state = guard.state_mut();
         state.locked = locked;
         state.valid = valid;
-        state.log_records = height.records;
+        state.wal_records = height.records;
         Some(*state)
     }
 }
 
-/// A set in both shapes.
+/// Returns a validator set in both this crate's and the core's representation.
 fn sets(set: ValidatorSet) -> (Arc<ValidatorSet>, CoreSet) {
     let set = Arc::new(set);
     (Arc::clone(&set), CoreSet::new(set))

@@ -1,59 +1,59 @@
-//! After a restart: what the log holds of the current height is taken in again.
+//! Replays the WAL of the current height after a restart.
 //!
-//! First the node validates the blocks of the log, so that it has their outcomes again; then the core gets every input in
-//! the order in which it got it before, and so comes to the same votes, lock and round. Votes that are in the log are sent
-//! again with the signatures they had. If that does not lead to the lock that the signing record holds, the log is not to
-//! be trusted, and the node stays silent at this height.
+//! The driver first validates the blocks in the WAL, to restore their execution results. The core then receives all
+//! inputs in their original order, and so reaches the same votes, lock and round. Votes in the WAL are rebroadcast with
+//! their original signatures. If the replay does not reach the lock in the sign state, the WAL is unreliable and the
+//! node does not sign at this height.
 use super::{
     Machine,
-    height::{Body, BodyState, Phase},
+    height::{BodyState, CandidateBlock, HeightPhase},
 };
 use crate::{
     action::{Action, BlockSource},
     core::{CoreInput, local_value},
     gossip::GossipMessage,
-    log::LogEntry,
     message::SignedProposal,
-    notice::SilenceReason,
-    record::SignedStep,
+    notice::SigningDisabledReason,
+    sign_state::SignedStep,
     signing::VoteKind,
+    wal::WalEntry,
 };
 use alloy_primitives::{B256, keccak256};
 use arc_malachitebft_core_consensus::Input;
 use std::collections::BTreeSet;
 
 impl Machine {
-    /// Takes the log of this height, if there is one, and has its blocks validated.
-    pub(super) fn begin_replay(&mut self) {
-        let log = std::mem::take(&mut self.recovered.log);
+    /// Loads the WAL of this height, if there is one, and requests validation of its blocks.
+    pub(super) fn start_replay(&mut self) {
+        let wal = std::mem::take(&mut self.recovered.wal);
         let Some(height) = self.height.as_mut().filter(|height| height.may_sign) else { return };
-        if log.height != height.number || log.records.is_empty() {
+        if wal.height != height.number || wal.records.is_empty() {
             return;
         }
-        let Ok(entries) = log.records.iter().map(LogEntry::decode).collect::<Result<Vec<_>, _>>() else {
-            return self.silence(SilenceReason::LogDamaged);
+        let Ok(entries) = wal.records.iter().map(WalEntry::decode).collect::<Result<Vec<_>, _>>() else {
+            return self.disable_signing(SigningDisabledReason::WalCorrupt);
         };
         height.records = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-        height.logged = log.records.iter().map(keccak256).collect();
-        height.phase = Phase::Replaying;
+        height.logged = wal.records.iter().map(keccak256).collect();
+        height.phase = HeightPhase::Replaying;
         let number = height.number;
         for entry in &entries {
-            if let LogEntry::Body { block_hash, body } = entry
+            if let WalEntry::Body { block_hash, body } = entry
                 && !height.bodies.contains_key(block_hash)
             {
-                let known = Body {
+                let known = CandidateBlock {
                     bytes: body.clone(),
                     round: 0,
                     head: None,
                     offered_by: BTreeSet::new(),
                     complete_unix_ms: None,
                     state: BodyState::Validating,
-                    judged: None,
+                    validity: None,
                     is_logged: true,
                 };
                 height.bodies.insert(*block_hash, known);
                 let (block_hash, body) = (*block_hash, body.clone());
-                self.actions.push(Action::Validate { height: number, block_hash, body, source: BlockSource::Log });
+                self.actions.push(Action::Validate { height: number, block_hash, body, source: BlockSource::Wal });
             }
         }
         height.replay = entries;
@@ -61,20 +61,21 @@ impl Machine {
         self.continue_replay();
     }
 
-    /// The log is written before the record: a signature in it may be one that the record does not know yet.
+    /// Advances the sign state to this node's signatures in the WAL. The WAL is written first, so a crash can leave it
+    /// ahead of the sign state.
     fn learn_signatures(&mut self) {
         let (Some(height), Some(guard)) = (&mut self.height, &mut self.guard) else { return };
         let chain = &self.settings.chain;
         for entry in &height.replay {
             let (round, step, block_hash, digest, signature) = match entry {
-                LogEntry::Vote(vote) if vote.validator == self.address => {
+                WalEntry::Vote(vote) if vote.validator == self.address => {
                     let step = match vote.kind {
                         VoteKind::Prevote => SignedStep::Prevote,
                         VoteKind::Precommit => SignedStep::Precommit,
                     };
                     (vote.round, step, vote.block_hash, vote.digest(chain), vote.signature)
                 }
-                LogEntry::Proposal(own) if own.proposer == self.address => {
+                WalEntry::Proposal(own) if own.proposer == self.address => {
                     (own.round, SignedStep::Proposal, own.block_hash, own.digest(chain), own.signature)
                 }
                 _ => continue,
@@ -84,9 +85,9 @@ impl Machine {
         }
     }
 
-    /// Goes on once all blocks of the log have their verdict.
+    /// Replays the WAL once all of its blocks have been validated.
     pub(super) fn continue_replay(&mut self) {
-        let Some(height) = self.height.as_mut().filter(|height| height.phase == Phase::Replaying) else { return };
+        let Some(height) = self.height.as_mut().filter(|height| height.phase == HeightPhase::Replaying) else { return };
         if height.bodies.values().any(|body| body.state == BodyState::Validating) {
             return;
         }
@@ -94,29 +95,29 @@ impl Machine {
         let inputs: Vec<CoreInput> = entries.iter().filter_map(|entry| entry.to_input(height.number)).collect();
         for entry in &entries {
             match entry {
-                LogEntry::Judged(judged) => {
-                    if let Some(body) = height.bodies.get_mut(&judged.block_hash) {
-                        body.judged = Some(judged.is_valid);
-                        body.round = judged.round;
+                WalEntry::Validity(validity) => {
+                    if let Some(body) = height.bodies.get_mut(&validity.block_hash) {
+                        body.validity = Some(validity.is_valid);
+                        body.round = validity.round;
                     }
                 }
-                LogEntry::Vote(vote) => {
-                    height.heard.note_vote(vote);
+                WalEntry::Vote(vote) => {
+                    height.seen.record_vote(vote);
                 }
-                LogEntry::Proposal(proposal) => {
-                    height.heard.note_proposal(proposal);
+                WalEntry::Proposal(proposal) => {
+                    height.seen.record_proposal(proposal);
                     height.proposed.insert(proposal.round);
                     if proposal.polka_round.is_some() {
-                        height.note_reproposed(proposal.block_hash);
+                        height.record_reproposed(proposal.block_hash);
                     }
                 }
                 _ => {}
             }
         }
         if height.may_sign {
-            self.last_begun_ms = Some(self.now.monotonic_ms);
-            height.begun_ms = Some(self.now.monotonic_ms);
-            height.phase = Phase::Running;
+            self.last_started_ms = Some(self.now.monotonic_ms);
+            height.started_ms = Some(self.now.monotonic_ms);
+            height.phase = HeightPhase::Running;
             height.is_replay = true;
             self.start_core(true);
             self.replay(inputs);
@@ -126,15 +127,15 @@ impl Machine {
             self.check_lock();
             self.resume_proposal(&entries);
         } else if let Some(height) = &mut self.height {
-            height.phase = Phase::Waiting;
-            self.begin();
+            height.phase = HeightPhase::Waiting;
+            self.start_rounds();
         }
         self.feed_queued();
     }
 
     fn replay(&mut self, inputs: Vec<CoreInput>) {
         if let Some(height) = &mut self.height {
-            height.core.begin_replay(&inputs);
+            height.core.start_replay(&inputs);
         }
         for input in inputs {
             self.feed(input);
@@ -144,7 +145,7 @@ impl Machine {
         }
     }
 
-    /// The lock that came out must be the one that went in.
+    /// Disables signing if the replayed lock is behind, or conflicts with, the lock in the sign state.
     fn check_lock(&mut self) {
         let (Some(height), Some(guard)) = (&self.height, &self.guard) else { return };
         let state = guard.state();
@@ -155,13 +156,14 @@ impl Machine {
             })
         });
         if is_behind {
-            self.silence(SilenceReason::LogBehindRecord);
+            self.disable_signing(SigningDisabledReason::WalBehindSignState);
         }
     }
 
-    /// Sends the proposal of the current round again if it was signed, or makes one if it is still our turn.
-    fn resume_proposal(&mut self, entries: &[LogEntry]) {
-        let Some(height) = self.height.as_ref().filter(|height| height.phase == Phase::Running) else { return };
+    /// Rebroadcasts this node's proposal for the current round, or creates one if the round is still in the propose
+    /// step.
+    fn resume_proposal(&mut self, entries: &[WalEntry]) {
+        let Some(height) = self.height.as_ref().filter(|height| height.phase == HeightPhase::Running) else { return };
         let Some(round) = height.core.round().filter(|_| height.may_sign) else { return };
         if height.core.proposer(round) != self.address {
             return;
@@ -179,24 +181,24 @@ impl Machine {
         }
         match built_block(entries, round, self.address).filter(|block_hash| height.bodies.contains_key(block_hash)) {
             Some(block_hash) => self.feed(Input::Propose(local_value(number, round, block_hash))),
-            None => self.ask_for_block(round),
+            None => self.request_block(round),
         }
     }
 }
 
-/// Our proposal of a round, if it was signed.
-fn own_proposal(entries: &[LogEntry], round: u32, own: alloy_primitives::Address) -> Option<SignedProposal> {
+/// Returns this node's signed proposal for a round, if the WAL contains one.
+fn own_proposal(entries: &[WalEntry], round: u32, own: alloy_primitives::Address) -> Option<SignedProposal> {
     entries.iter().find_map(|entry| match entry {
-        LogEntry::Proposal(proposal) if proposal.proposer == own && proposal.round == round => Some(*proposal),
+        WalEntry::Proposal(proposal) if proposal.proposer == own && proposal.round == round => Some(*proposal),
         _ => None,
     })
 }
 
-/// The block that we built for a round.
-fn built_block(entries: &[LogEntry], round: u32, own: alloy_primitives::Address) -> Option<B256> {
+/// Returns the hash of the block that this node built for a round, if the WAL contains one.
+fn built_block(entries: &[WalEntry], round: u32, own: alloy_primitives::Address) -> Option<B256> {
     entries.iter().find_map(|entry| match entry {
-        LogEntry::Judged(judged) if judged.proposer == own && judged.round == round && judged.is_valid => {
-            Some(judged.block_hash)
+        WalEntry::Validity(validity) if validity.proposer == own && validity.round == round && validity.is_valid => {
+            Some(validity.block_hash)
         }
         _ => None,
     })

@@ -1,58 +1,60 @@
-//! A signature that was not made, and a signer that is away.
+//! Handles signing failures and signer outages.
 //!
-//! A signer elsewhere may refuse, or be out of reach. The node is silent at that height then, and follows as one without a key. When the signer is
-//! back, the height begins anew from the log, as after a restart of the process: the core comes to the same votes again, and
-//! asks again for the signature that it did not get.
+//! If a remote signer rejects a request or is unreachable, the node stops signing at that height and behaves like a
+//! follower. When the signer reconnects, the height restarts from the WAL as it would after a process restart. The core
+//! then reaches the same votes and requests the missing signature again.
 use super::{
     Machine,
-    height::{Height, Phase},
+    height::{HeightPhase, HeightState},
 };
 use crate::{
     action::Action,
     error::ConsensusError,
-    log::RecoveredLog,
-    notice::{Notice, SilenceReason},
+    notice::{Notice, SigningDisabledReason},
     persist::Persist,
+    wal::RecoveredWal,
 };
 
 impl Machine {
-    /// There is no signature for what the core wanted to say.
+    /// Disables signing after a vote, proposal or parts header could not be signed.
     pub(super) fn on_unsigned(&mut self, round: u32, error: &ConsensusError) {
         let Some(number) = self.height.as_ref().map(|height| height.number) else { return };
         let reason = match error {
-            ConsensusError::SecondSignature { .. } | ConsensusError::SilentThrough { .. } => {
-                self.notice(Notice::SecondSignatureRefused { height: number, round });
-                SilenceReason::LogBehindRecord
+            ConsensusError::DoubleSign { .. } | ConsensusError::BelowWatermark { .. } => {
+                self.notice(Notice::DoubleSignPrevented { height: number, round });
+                SigningDisabledReason::WalBehindSignState
             }
-            ConsensusError::SignerAway { .. } => {
-                self.signer_is_away = true;
-                SilenceReason::SignerAway
+            ConsensusError::SignerUnavailable { .. } => {
+                self.signer_is_unavailable = true;
+                SigningDisabledReason::SignerUnavailable
             }
-            ConsensusError::File { .. } | ConsensusError::RecordBroken => {
-                // Whoever writes learns that nothing can be written any more, and ends the process.
+            ConsensusError::File { .. } | ConsensusError::WriteFailed => {
+                // This empty write fails in the driver, which then exits the process.
                 self.actions.push(Action::Persist(Persist { height: number, records: Vec::new(), signed: None }));
-                SilenceReason::LogDamaged
+                SigningDisabledReason::WalCorrupt
             }
-            refusal => {
-                self.notice(Notice::SignerRefused { height: number, round, reason: refusal.to_string() });
-                SilenceReason::SignerRefused
+            rejection => {
+                self.notice(Notice::SignerRejected { height: number, round, reason: rejection.to_string() });
+                SigningDisabledReason::SignerRejected
             }
         };
-        self.silence(reason);
+        self.disable_signing(reason);
     }
 
-    /// The signer answers again.
-    pub(super) fn on_signer_back(&mut self, log: RecoveredLog) {
-        if !std::mem::take(&mut self.signer_is_away) {
+    /// Restarts the height from the WAL if a signer outage interrupted it.
+    pub(super) fn on_signer_reconnected(&mut self, wal: RecoveredWal) {
+        if !std::mem::take(&mut self.signer_is_unavailable) {
             return;
         }
-        let is_open =
-            |height: &&Height| height.phase != Phase::Decided && height.silence == Some(SilenceReason::SignerAway);
+        let is_open = |height: &&HeightState| {
+            height.phase != HeightPhase::Decided
+                && height.disabled_reason == Some(SigningDisabledReason::SignerUnavailable)
+        };
         let Some(height) = self.height.as_ref().filter(is_open) else { return };
         let (number, parent_timestamp_s, set) = (height.number, height.parent_timestamp_s, (*height.set).clone());
-        let is_due = height.begun_ms.is_some() || self.work_is_pending;
-        self.recovered.log = log;
-        self.begin_height(number, parent_timestamp_s, set);
+        let is_due = height.started_ms.is_some() || self.work_is_pending;
+        self.recovered.wal = wal;
+        self.init_height(number, parent_timestamp_s, set);
         if is_due {
             self.on_work_pending();
         }

@@ -1,46 +1,46 @@
-//! What waits for a time.
+//! The timers of the state machine.
 use crate::notice::Step;
 use std::collections::BTreeMap;
 
-/// Something that happens at a time. There is one of each.
+/// The identity of a timer. Each value has at most one deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// The height begins.
-    Begin,
-    /// A wait of a round ends.
-    Wait { step: Step, round: u32 },
-    /// Votes are repeated.
-    Repeat { round: u32 },
-    /// Catch-up looks again.
+    /// Starts the height.
+    Start,
+    /// Times out a step of a round.
+    Timeout { step: Step, round: u32 },
+    /// Rebroadcasts this node's votes.
+    Rebroadcast { round: u32 },
+    /// Wakes up block sync.
     Sync,
 }
 
-/// Timers by what they are for.
+/// The deadline of each active timer, in monotonic milliseconds.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Timers(BTreeMap<Timer, u64>);
 
 impl Timers {
-    /// Sets or moves a timer.
+    /// Sets a timer, replacing its previous deadline.
     pub(super) fn set(&mut self, timer: Timer, at_ms: u64) {
         self.0.insert(timer, at_ms);
     }
 
-    /// Removes a timer.
+    /// Cancels a timer.
     pub(super) fn cancel(&mut self, timer: Timer) {
         self.0.remove(&timer);
     }
 
-    /// Removes the timers of rounds.
+    /// Cancels all step and rebroadcast timers.
     pub(super) fn cancel_rounds(&mut self) {
-        self.0.retain(|timer, _| !matches!(timer, Timer::Wait { .. } | Timer::Repeat { .. }));
+        self.0.retain(|timer, _| !matches!(timer, Timer::Timeout { .. } | Timer::Rebroadcast { .. }));
     }
 
-    /// When the next one is due.
+    /// Returns the earliest deadline.
     pub(super) fn next_ms(&self) -> Option<u64> {
         self.0.values().min().copied()
     }
 
-    /// Takes the earliest one that is due.
+    /// Removes and returns the earliest expired timer.
     pub(super) fn take_due(&mut self, now_ms: u64) -> Option<Timer> {
         let (timer, _) = self.0.iter().filter(|(_, at_ms)| **at_ms <= now_ms).min_by_key(|(_, at_ms)| **at_ms)?;
         let timer = *timer;

@@ -1,30 +1,31 @@
-//! Bodies being put together from their parts, in bounded memory.
-use super::{BlockPart, PartsHead};
+//! Reassembles block bodies from their parts, in bounded memory.
+use super::{BlockPart, PartsHeader};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Bodies being put together of one round: a correct proposer has one, and one that has two is caught by its proposals.
+/// The maximum number of incomplete bodies per round. A correct proposer sends only one.
 pub(crate) const ASSEMBLIES_PER_ROUND_MAX: usize = 2;
-/// Bodies being put together at a height. Each is at most as large as a body may be.
+/// The maximum number of incomplete bodies per height. Each is bounded by the body size limit.
 pub(crate) const ASSEMBLIES_MAX: usize = 6;
 
-/// What became of a part.
+/// The result of adding a part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PartOutcome {
-    /// Kept; more are missing.
-    Kept,
-    /// It is here already.
-    Known,
-    /// There is no room for another body of its round.
-    NoRoom,
-    /// It was the last one missing: here is the body.
+    /// The part was stored, and the body is still incomplete.
+    Stored,
+    /// The part was already stored.
+    Duplicate,
+    /// The part belongs to a new body, and there is no capacity for it.
+    NoCapacity,
+    /// The part completed this body.
     Complete(Bytes),
 }
 
-/// Unfinished bodies of a height. Only parts whose head is signed, and which lie under its root, may be added.
+/// The incomplete bodies of a height. The caller must verify a part's header signature and Merkle proof before adding
+/// it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Assemblies {
-    bodies: BTreeMap<PartsHead, Assembly>,
+    bodies: BTreeMap<PartsHeader, Assembly>,
 }
 
 #[derive(Debug, Clone)]
@@ -34,21 +35,21 @@ struct Assembly {
 }
 
 impl Assemblies {
-    /// Adds a part. `round` is the current one: bodies of rounds farther away make room.
+    /// Adds a part. When full, the body farthest from the current `round` may be evicted.
     pub(crate) fn add(&mut self, part: BlockPart, round: u32) -> PartOutcome {
         let head = part.head;
-        if !self.bodies.contains_key(&head) && !self.make_room(&head, round) {
-            return PartOutcome::NoRoom;
+        if !self.bodies.contains_key(&head) && !self.reserve(&head, round) {
+            return PartOutcome::NoCapacity;
         }
         let count = head.parts();
         let assembly = self.bodies.entry(head).or_insert_with(|| Assembly { parts: vec![None; count], missing: count });
         match assembly.parts.get_mut(part.index as usize) {
-            Some(place @ None) => *place = Some(part.data),
-            _ => return PartOutcome::Known,
+            Some(slot @ None) => *slot = Some(part.data),
+            _ => return PartOutcome::Duplicate,
         }
         assembly.missing = assembly.missing.saturating_sub(1);
         if assembly.missing > 0 {
-            return PartOutcome::Kept;
+            return PartOutcome::Stored;
         }
         let parts = self.bodies.remove(&head).map(|assembly| assembly.parts).unwrap_or_default();
         let mut body = Vec::with_capacity(head.body_bytes as usize);
@@ -58,21 +59,21 @@ impl Assemblies {
         PartOutcome::Complete(body.into())
     }
 
-    /// Whether there is room for a new body, after another has gone if one may.
-    fn make_room(&mut self, head: &PartsHead, round: u32) -> bool {
-        let of_round = self.bodies.keys().filter(|other| other.round == head.round).count();
-        if of_round >= ASSEMBLIES_PER_ROUND_MAX {
+    /// Returns whether a new body fits, evicting one from a more distant round if necessary.
+    fn reserve(&mut self, head: &PartsHeader, round: u32) -> bool {
+        let in_round = self.bodies.keys().filter(|other| other.round == head.round).count();
+        if in_round >= ASSEMBLIES_PER_ROUND_MAX {
             return false;
         }
         if self.bodies.len() < ASSEMBLIES_MAX {
             return true;
         }
-        let distance = |head: &PartsHead| head.round.abs_diff(round);
+        let distance = |head: &PartsHeader| head.round.abs_diff(round);
         let Some(farthest) = self.bodies.keys().max_by_key(|head| distance(head)).copied() else { return true };
-        let goes = distance(&farthest) > distance(head);
-        if goes {
+        let should_evict = distance(&farthest) > distance(head);
+        if should_evict {
             self.bodies.remove(&farthest);
         }
-        goes
+        should_evict
     }
 }

@@ -1,4 +1,4 @@
-//! The tree over the parts of a body.
+//! The Merkle tree over the parts of a block body.
 use alloy_primitives::{B256, Keccak256};
 
 const LEAF: u8 = 0;
@@ -19,7 +19,7 @@ fn node(left: &B256, right: &B256) -> B256 {
     hasher.finalize()
 }
 
-/// All levels of a tree, leaves first, the root's level last. `leaves` is not empty.
+/// Returns all levels of the tree, from the leaves to the root. `leaves` must not be empty.
 pub(super) fn levels(leaves: Vec<B256>) -> Vec<Vec<B256>> {
     let mut levels = vec![leaves];
     while let Some(below) = levels.last().filter(|level| level.len() > 1) {
@@ -34,7 +34,7 @@ pub(super) fn levels(leaves: Vec<B256>) -> Vec<Vec<B256>> {
     levels
 }
 
-/// Siblings on the way from a leaf to the root.
+/// Returns the Merkle proof of a leaf: the siblings on its path to the root.
 pub(super) fn path(levels: &[Vec<B256>], index: usize) -> Vec<B256> {
     let mut index = index;
     let mut path = Vec::new();
@@ -47,8 +47,9 @@ pub(super) fn path(levels: &[Vec<B256>], index: usize) -> Vec<B256> {
     path
 }
 
-/// Root that a leaf and its path lead to in a tree of `count` leaves; `None` if the path has not the right length.
-pub(super) fn climb(leaf: B256, index: usize, count: usize, path: &[B256]) -> Option<B256> {
+/// Computes the root from a leaf and its proof in a tree of `count` leaves. Returns `None` if the proof has the wrong
+/// length.
+pub(super) fn compute_root(leaf: B256, index: usize, count: usize, path: &[B256]) -> Option<B256> {
     let (mut hash, mut index, mut count) = (leaf, index, count);
     let mut siblings = path.iter();
     while count > 1 {

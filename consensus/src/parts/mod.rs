@@ -1,18 +1,19 @@
-//! Blocks travel in parts, each verified as it comes.
+//! Splits block bodies into parts that can be verified independently.
 //!
-//! The body is cut every 64 KiB. The parts are the leaves of a Merkle tree whose root the proposer signs, together with
-//! height, round, block hash and length; each part carries that head and the path to the root, so that nothing has to come
-//! in order, and nothing that does not belong is kept. A leaf is `keccak256(0x00, part)`, a node
-//! `keccak256(0x01, left, right)`; a node without a sibling moves up as it is.
+//! A body is split into 64 KiB parts, which are the leaves of a Merkle tree. The proposer signs a header with the
+//! height, round, block hash, Merkle root and body length. Each part carries that header and its Merkle proof, so parts
+//! can arrive in any order and invalid ones are never stored. A leaf is `keccak256(0x00, part)` and an inner node is
+//! `keccak256(0x01, left, right)`. A node without a sibling moves up unchanged.
 //!
 //! ```text
 //! block part  [height, round, blockHash, root, bodyBytes, signature, index, [sibling, ...], data]
 //! ```
-//! in RLP; siblings from the leaf upwards. The signature is of the validator whose turn that round is, over the message
-//! that [`crate::signing`] draws.
+//!
+//! The encoding is RLP, with siblings ordered from the leaf upward. The round's proposer signs the message that is
+//! specified in [`pervade_light::signing`].
 mod assembly;
 mod merkle;
 mod part;
 
 pub(crate) use assembly::{Assemblies, PartOutcome};
-pub(crate) use part::{BlockPart, PartsHead};
+pub(crate) use part::{BlockPart, PartsHeader};

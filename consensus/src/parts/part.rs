@@ -1,4 +1,4 @@
-//! A part, and what all parts of a body have in common.
+//! A block part, and the signed header that all parts of a body share.
 use super::merkle;
 use crate::{
     message::check_round,
@@ -10,13 +10,13 @@ use alloy_rlp::{Decodable, Encodable, Header};
 use bytes::Bytes;
 use pervade_chainspec::params;
 
-/// Longest path to the root: that of the largest body.
+/// The maximum length of a Merkle proof. It is sufficient for the largest body.
 const PATH_MAX: usize = 16;
 const _: () = assert!(params::BLOCK_BODY_BYTES_MAX.div_ceil(params::BLOCK_PART_BYTES) <= 1 << PATH_MAX);
 
-/// What the proposer signs of a body.
+/// The proposer's signed commitment to a block body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PartsHead {
+pub(crate) struct PartsHeader {
     pub(crate) height: u64,
     pub(crate) round: u32,
     pub(crate) block_hash: B256,
@@ -25,24 +25,24 @@ pub(crate) struct PartsHead {
     pub(crate) signature: Signature,
 }
 
-/// A part of a body with its proof.
+/// A part of a block body with its Merkle proof.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BlockPart {
-    pub(crate) head: PartsHead,
+    pub(crate) head: PartsHeader,
     pub(crate) index: u32,
     pub(crate) path: Vec<B256>,
     pub(crate) data: Bytes,
 }
 
-impl PartsHead {
-    /// The head of a body, which is not empty and not beyond the limit, without its signature.
+impl PartsHeader {
+    /// Creates an unsigned header. The body must be non-empty and within the size limit.
     pub(crate) fn unsigned(height: u64, round: u32, block_hash: B256, body: &Bytes) -> Self {
         let root = tree(body).last().and_then(|level| level.first()).copied().unwrap_or_default();
         let body_bytes = u32::try_from(body.len()).unwrap_or(u32::MAX);
         Self { height, round, block_hash, root, body_bytes, signature: Signature::ZERO }
     }
 
-    /// The same, signed.
+    /// Creates a signed header.
     #[cfg(test)]
     pub(crate) fn sign(
         height: u64,
@@ -56,23 +56,23 @@ impl PartsHead {
         Self { signature: sign(head.statement().digest(chain)), ..head }
     }
 
-    /// What is signed.
+    /// Returns the signed content.
     pub(crate) fn statement(&self) -> Statement {
         let Self { height, round, block_hash, root, body_bytes, .. } = *self;
         Statement::Parts { height, round, block_hash, root, body_bytes }
     }
 
-    /// Whether this key signed it.
-    pub(crate) fn holds(&self, chain: &ChainIdentity, key: &PublicKey, verifier: &dyn Verifier) -> bool {
+    /// Returns whether the header was signed with `key`.
+    pub(crate) fn is_authentic(&self, chain: &ChainIdentity, key: &PublicKey, verifier: &dyn Verifier) -> bool {
         verifier.verify(self.statement().digest(chain), &self.signature, key)
     }
 
-    /// Number of parts.
+    /// Returns the number of parts.
     pub(crate) fn parts(&self) -> usize {
         (self.body_bytes as usize).div_ceil(params::BLOCK_PART_BYTES)
     }
 
-    /// Cuts a body into its parts.
+    /// Splits a body into its parts.
     pub(crate) fn cut(&self, body: &Bytes) -> Vec<BlockPart> {
         let levels = tree(body);
         let mut parts = Vec::with_capacity(self.parts());
@@ -91,14 +91,14 @@ fn tree(body: &[u8]) -> Vec<Vec<B256>> {
 }
 
 impl BlockPart {
-    /// Whether data and index belong under the root. Whether the root is signed is another question.
-    pub(crate) fn is_under_root(&self) -> bool {
+    /// Returns whether the data and index match the header's Merkle root. It does not verify the header's signature.
+    pub(crate) fn matches_root(&self) -> bool {
         let (index, count) = (self.index as usize, self.head.parts());
-        let begin = index.saturating_mul(params::BLOCK_PART_BYTES);
-        let expected = (self.head.body_bytes as usize).saturating_sub(begin).min(params::BLOCK_PART_BYTES);
+        let start = index.saturating_mul(params::BLOCK_PART_BYTES);
+        let expected = (self.head.body_bytes as usize).saturating_sub(start).min(params::BLOCK_PART_BYTES);
         index < count
             && self.data.len() == expected
-            && merkle::climb(merkle::leaf(&self.data), index, count, &self.path) == Some(self.head.root)
+            && merkle::compute_root(merkle::leaf(&self.data), index, count, &self.path) == Some(self.head.root)
     }
 }
 
@@ -123,7 +123,7 @@ impl Decodable for BlockPart {
     fn decode(bytes: &mut &[u8]) -> alloy_rlp::Result<Self> {
         let mut payload = Header::decode_bytes(bytes, true)?;
         let payload = &mut payload;
-        let head = PartsHead {
+        let head = PartsHeader {
             height: u64::decode(payload)?,
             round: u32::decode(payload)?,
             block_hash: B256::decode(payload)?,
@@ -134,7 +134,7 @@ impl Decodable for BlockPart {
         check_round(head.round)?;
         let fits = (1..=params::BLOCK_BODY_BYTES_MAX).contains(&(head.body_bytes as usize));
         if !fits || head.block_hash == B256::ZERO {
-            return Err(alloy_rlp::Error::Custom("an empty body, one beyond the limit, or of no block"));
+            return Err(alloy_rlp::Error::Custom("empty or oversized body, or nil block hash"));
         }
         let index = u32::decode(payload)?;
         let path = Vec::<B256>::decode(payload)?;

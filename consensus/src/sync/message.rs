@@ -1,24 +1,26 @@
-//! Requests and answers of the sync protocol.
+//! The wire format of the block sync protocol.
 //!
 //! ```text
-//! request   1 byte kind, then RLP    1 head: nothing;  2 blocks: [from, count]
-//! answer    1 byte kind, then RLP    1 head: [height of the last decided block];  2 blocks: [[certificate, body], ...]
+//! request   1 byte kind, then RLP    1 head: empty;  2 blocks: [from, count]
+//! response  1 byte kind, then RLP    1 head: [height of the last decided block];  2 blocks: [[certificate, body], ...]
 //! ```
-//! Certificates as [`crate::CommitCertificate`] draws them; an answer without blocks means that the peer has none to give.
+//!
+//! See [`crate::CommitCertificate`] for the encoding of certificates. An empty block list means that the peer cannot
+//! serve the request.
 use super::{SYNC_BATCH_MAX, SYNC_REQUEST_BYTES_MAX, SYNC_RESPONSE_BYTES_MAX};
 use crate::{CommitCertificate, error::ConsensusError, message::decode_exact, wire::DecidedBlock};
 use alloy_rlp::{Decodable, Encodable, Header, RlpDecodable, RlpEncodable};
 use bytes::Bytes;
 use pervade_chainspec::params;
 
-/// What is asked.
+/// A block sync request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncRequest {
     Head,
     Blocks { from: u64, count: u64 },
 }
 
-/// What is answered.
+/// A block sync response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SyncResponse {
     Head(u64),
@@ -50,20 +52,20 @@ impl SyncRequest {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ConsensusError> {
-        let wrong = |reason| ConsensusError::Malformed { what: "sync request", reason };
+        let malformed = |reason| ConsensusError::Malformed { what: "sync request", reason };
         if bytes.len() > SYNC_REQUEST_BYTES_MAX {
-            return Err(wrong("longer than any"));
+            return Err(malformed("exceeds the maximum size"));
         }
         match bytes.split_first() {
             Some((1, [])) => Ok(Self::Head),
             Some((2, rest)) => {
                 let BlocksFields { from, count } = decode_exact(rest, "sync request")?;
                 if from == 0 || count == 0 {
-                    return Err(wrong("asks for the genesis block, or for nothing"));
+                    return Err(malformed("start height and count must be nonzero"));
                 }
                 Ok(Self::Blocks { from, count: count.min(SYNC_BATCH_MAX) })
             }
-            _ => Err(wrong("unknown kind")),
+            _ => Err(malformed("unknown kind")),
         }
     }
 }
@@ -85,20 +87,20 @@ impl SyncResponse {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ConsensusError> {
-        let wrong = |reason| ConsensusError::Malformed { what: "sync answer", reason };
+        let malformed = |reason| ConsensusError::Malformed { what: "sync response", reason };
         if bytes.len() > SYNC_RESPONSE_BYTES_MAX {
-            return Err(wrong("longer than any"));
+            return Err(malformed("exceeds the maximum size"));
         }
         match bytes.split_first() {
-            Some((1, rest)) => Ok(Self::Head(decode_exact::<HeadFields>(rest, "sync answer")?.height)),
+            Some((1, rest)) => Ok(Self::Head(decode_exact::<HeadFields>(rest, "sync response")?.height)),
             Some((2, rest)) => {
-                let blocks: Vec<DecidedBlock> = decode_exact(rest, "sync answer")?;
+                let blocks: Vec<DecidedBlock> = decode_exact(rest, "sync response")?;
                 if blocks.len() as u64 > SYNC_BATCH_MAX {
-                    return Err(wrong("more blocks than may be asked for"));
+                    return Err(malformed("too many blocks"));
                 }
                 Ok(Self::Blocks(blocks))
             }
-            _ => Err(wrong("unknown kind")),
+            _ => Err(malformed("unknown kind")),
         }
     }
 }
@@ -122,9 +124,9 @@ impl Decodable for DecidedBlock {
         let mut payload = Header::decode_bytes(bytes, true)?;
         let certificate = CommitCertificate::decode(&mut payload)?;
         let body = Header::decode_bytes(&mut payload, false)?;
-        let too_much =
+        let is_too_large =
             certificate.signatures.len() > params::VALIDATORS_MAX || body.len() > params::BLOCK_BODY_BYTES_MAX;
-        if !payload.is_empty() || too_much {
+        if !payload.is_empty() || is_too_large {
             return Err(alloy_rlp::Error::UnexpectedLength);
         }
         Ok(Self { certificate, body: Bytes::copy_from_slice(body) })

@@ -1,37 +1,37 @@
-//! Answers peers that catch up.
+//! Serves block sync requests from peers.
 use super::{SYNC_BATCH_BYTES, SyncRequest, SyncResponse};
 use crate::{
     PeerId,
-    action::{Action, Offence},
+    action::{Action, Offense},
     wire::DecidedBlock,
 };
 use std::collections::BTreeMap;
 
-/// Requests being answered.
+/// The maximum number of block requests served concurrently.
 pub(crate) const SERVED_MAX: usize = 32;
-/// Requests of one peer being answered. A correct peer has one for blocks and one for the head.
+/// The maximum number of concurrent requests per peer. A correct peer has at most one for blocks and one for the head.
 pub(crate) const SERVED_PER_PEER_MAX: usize = 2;
 
-/// Requests of peers that wait for blocks from storage.
+/// The peer requests that are waiting for blocks from storage.
 #[derive(Debug, Default)]
 pub(crate) struct SyncServer {
     waiting: BTreeMap<u64, PeerId>,
 }
 
 impl SyncServer {
-    /// A request came in. `head` is the last decided height.
+    /// Handles a peer's request. `head` is the last decided height.
     pub(crate) fn on_request(&mut self, id: u64, peer: PeerId, bytes: &[u8], head: u64) -> Vec<Action> {
-        let nothing = || Action::Respond { id, bytes: SyncResponse::Blocks(Vec::new()).encoded() };
+        let empty_response = || Action::Respond { id, bytes: SyncResponse::Blocks(Vec::new()).encoded() };
         match SyncRequest::decode(bytes) {
-            Err(_) => vec![nothing(), Action::Report { peer, offence: Offence::MalformedMessage }],
+            Err(_) => vec![empty_response(), Action::Report { peer, offense: Offense::MalformedMessage }],
             Ok(SyncRequest::Head) => vec![Action::Respond { id, bytes: SyncResponse::Head(head).encoded() }],
-            Ok(SyncRequest::Blocks { from, .. }) if from > head => vec![nothing()],
+            Ok(SyncRequest::Blocks { from, .. }) if from > head => vec![empty_response()],
             Ok(SyncRequest::Blocks { from, count }) => {
                 if self.waiting.values().filter(|other| **other == peer).count() >= SERVED_PER_PEER_MAX {
-                    return vec![nothing(), Action::Report { peer, offence: Offence::TooManyRequests }];
+                    return vec![empty_response(), Action::Report { peer, offense: Offense::TooManyRequests }];
                 }
                 if self.waiting.len() >= SERVED_MAX {
-                    return vec![nothing()];
+                    return vec![empty_response()];
                 }
                 self.waiting.insert(id, peer);
                 vec![Action::LoadBlocks { id, from, count_max: count, bytes_max: SYNC_BATCH_BYTES }]
@@ -39,7 +39,7 @@ impl SyncServer {
         }
     }
 
-    /// Storage has answered.
+    /// Builds the response once storage has loaded the blocks.
     pub(crate) fn on_loaded(&mut self, id: u64, blocks: Vec<DecidedBlock>) -> Option<Action> {
         self.waiting.remove(&id)?;
         Some(Action::Respond { id, bytes: SyncResponse::Blocks(blocks).encoded() })

@@ -1,4 +1,4 @@
-//! Certificates, evidence, and the walk of a light client.
+//! Tests for commit certificates, evidence and light client verification.
 use super::{CHAIN, certificate, members, set, vote};
 use crate::{ChainIdentity, CommitCertificate, Equivocation, Secp256k1Verifier, VoteKind};
 use alloy_primitives::{B256, hex};
@@ -11,7 +11,7 @@ fn check(certificate: &CommitCertificate) -> Result<(), LightError> {
 }
 
 #[test]
-fn three_of_four_decide_and_two_do_not() {
+fn certificate_requires_three_of_four_signatures() {
     check(&certificate(&[0, 1, 2], 5, 1, HASH)).unwrap();
     check(&certificate(&[0, 1, 2, 3], 5, 1, HASH)).unwrap();
     let two = check(&certificate(&[0, 1], 5, 1, HASH));
@@ -19,24 +19,24 @@ fn three_of_four_decide_and_two_do_not() {
 }
 
 #[test]
-fn nothing_of_a_certificate_can_be_changed() {
+fn rejects_tampered_certificate() {
     let good = certificate(&[0, 1, 2], 5, 1, HASH);
-    for spoilt in [
+    for tampered in [
         CommitCertificate { height: 6, ..good.clone() },
         CommitCertificate { round: 0, ..good.clone() },
         CommitCertificate { block_hash: B256::repeat_byte(0x23), ..good.clone() },
     ] {
-        assert!(matches!(check(&spoilt), Err(LightError::CertificateSignature { .. })));
+        assert!(matches!(check(&tampered), Err(LightError::CertificateSignature { .. })));
     }
     let mut twice = good.clone();
     twice.signatures.push(twice.signatures[2].clone());
     assert!(matches!(check(&twice), Err(LightError::CertificateOrder { .. })));
-    let stranger = certificate(&[0, 1, 9], 5, 1, HASH);
-    assert!(matches!(check(&stranger), Err(LightError::CertificateSigner { .. })));
-    let elsewhere = ChainIdentity { chain_id: 1338, ..CHAIN };
+    let non_validator = certificate(&[0, 1, 9], 5, 1, HASH);
+    assert!(matches!(check(&non_validator), Err(LightError::CertificateSigner { .. })));
+    let mismatched = ChainIdentity { chain_id: 1338, ..CHAIN };
     let verifier = Secp256k1Verifier::default();
-    assert!(good.verify(&elsewhere, &set(&[1, 1, 1, 1]), &verifier).is_err());
-    // Prevotes are no precommits.
+    assert!(good.verify(&mismatched, &set(&[1, 1, 1, 1]), &verifier).is_err());
+    // Prevote signatures must not pass as precommits.
     let mut prevotes = good;
     for (index, signed) in prevotes.signatures.iter_mut().enumerate() {
         signed.signature = vote(index as u64, VoteKind::Prevote, 5, 1, HASH).signature;
@@ -45,7 +45,7 @@ fn nothing_of_a_certificate_can_be_changed() {
 }
 
 #[test]
-fn a_certificate_is_encoded_as_documented() {
+fn certificate_encoding_matches_specification() {
     let mut one = certificate(&[0], 5, 1, HASH);
     one.signatures[0].signature = [0x44; 65].into();
     one.signatures[0].address = [0x33; 20].into();
@@ -69,7 +69,7 @@ fn a_certificate_is_encoded_as_documented() {
 }
 
 #[test]
-fn the_largest_certificate_fits_its_limit() {
+fn largest_certificate_fits_size_limit() {
     let mut largest = certificate(&[0], u64::MAX, u32::MAX, HASH);
     largest.signatures = vec![largest.signatures[0].clone(); 128];
     let encoded = largest.encoded();
@@ -80,34 +80,34 @@ fn the_largest_certificate_fits_its_limit() {
 }
 
 #[test]
-fn evidence_must_prove_something() {
+fn evidence_requires_conflicting_signed_messages() {
     let verifier = Secp256k1Verifier::default();
     let set = set(&[1, 1, 1, 1]);
     let a = vote(1, VoteKind::Prevote, 5, 0, HASH);
     let b = vote(1, VoteKind::Prevote, 5, 0, B256::ZERO);
-    let found = Equivocation::of_votes(a, b);
+    let found = Equivocation::from_votes(a, b);
     found.verify(&CHAIN, &set, &verifier).unwrap();
-    assert_eq!(found, Equivocation::of_votes(b, a), "one pair, one form");
+    assert_eq!(found, Equivocation::from_votes(b, a), "the order should be canonical");
     assert_eq!(Equivocation::decode_exact(&found.encoded()).unwrap(), found);
     assert!(found.encoded().len() <= crate::EVIDENCE_BYTES_MAX);
-    for nothing in [
-        Equivocation::of_votes(a, a),
-        Equivocation::of_votes(a, vote(2, VoteKind::Prevote, 5, 0, B256::ZERO)),
-        Equivocation::of_votes(a, vote(1, VoteKind::Precommit, 5, 0, B256::ZERO)),
-        Equivocation::of_votes(a, vote(1, VoteKind::Prevote, 5, 1, B256::ZERO)),
-        Equivocation::of_votes(a, crate::SignedVote { block_hash: B256::repeat_byte(9), ..a }),
+    for invalid in [
+        Equivocation::from_votes(a, a),
+        Equivocation::from_votes(a, vote(2, VoteKind::Prevote, 5, 0, B256::ZERO)),
+        Equivocation::from_votes(a, vote(1, VoteKind::Precommit, 5, 0, B256::ZERO)),
+        Equivocation::from_votes(a, vote(1, VoteKind::Prevote, 5, 1, B256::ZERO)),
+        Equivocation::from_votes(a, crate::SignedVote { block_hash: B256::repeat_byte(9), ..a }),
     ] {
-        assert!(nothing.verify(&CHAIN, &set, &verifier).is_err(), "{nothing:?}");
+        assert!(invalid.verify(&CHAIN, &set, &verifier).is_err(), "{invalid:?}");
     }
 }
 
 #[test]
-fn a_light_client_follows_the_sets_and_nobody_else() {
+fn light_client_follows_only_valid_set_changes() {
     let verifier = Secp256k1Verifier::default();
     let (first, second) = (members(&[1, 1, 1, 1]), members(&[1, 1, 1, 1, 1, 1, 1]));
     let hash = pervade_chainspec::validator_set_hash;
-    let genesis = LightState::begin(0, B256::repeat_byte(1), hash(&first), &first).unwrap();
-    assert!(LightState::begin(0, B256::repeat_byte(1), hash(&first), &second).is_err());
+    let genesis = LightState::from_trusted(0, B256::repeat_byte(1), hash(&first), &first).unwrap();
+    assert!(LightState::from_trusted(0, B256::repeat_byte(1), hash(&first), &second).is_err());
     let change = LightStep {
         height: 700,
         block_hash: HASH,
@@ -127,13 +127,13 @@ fn a_light_client_follows_the_sets_and_nobody_else() {
     assert_eq!(state.validators.hash(), hash(&second));
     state.advance(&head, &CHAIN, &verifier).unwrap();
     assert_eq!((state.height, state.block_hash), (900, HASH));
-    assert!(state.advance(&head, &CHAIN, &verifier).is_err(), "not after the one before");
-    // Without the change, the new set is nobody.
+    assert!(state.advance(&head, &CHAIN, &verifier).is_err(), "the height must increase");
+    // The new set is not trusted if the change is skipped.
     assert!(genesis.clone().advance(&head, &CHAIN, &verifier).is_err());
     let unnamed = LightStep { next_validators: None, ..change.clone() };
     assert!(genesis.clone().advance(&unnamed, &CHAIN, &verifier).is_err());
     let other = LightStep { next_validators: Some(members(&[1, 1, 1, 1, 9])), ..change.clone() };
     assert!(genesis.clone().advance(&other, &CHAIN, &verifier).is_err());
-    let elsewhere = LightStep { block_hash: B256::repeat_byte(3), ..change };
-    assert!(genesis.clone().advance(&elsewhere, &CHAIN, &verifier).is_err());
+    let mismatched = LightStep { block_hash: B256::repeat_byte(3), ..change };
+    assert!(genesis.clone().advance(&mismatched, &CHAIN, &verifier).is_err());
 }

@@ -1,12 +1,12 @@
-//! Bytes of others: whatever they are, decoders answer, and what they take they give back.
+//! Tests that the decoders round-trip valid messages and never panic on arbitrary input.
 use super::{CHAIN, address, certificate, signer, vote};
 use crate::{
     CommitCertificate, CommitSignature, DecidedBlock, Equivocation, SignedProposal, Signer, VoteKind,
     gossip::{GossipMessage, Polka, RoundProof, RoundProofKind},
-    log::{JudgedBlock, LogEntry},
     notice::Step,
-    parts::PartsHead,
+    parts::PartsHeader,
     sync::{SyncRequest, SyncResponse},
+    wal::{BlockValidity, WalEntry},
 };
 use alloy_primitives::{B256, hex};
 use bytes::Bytes;
@@ -27,7 +27,7 @@ fn messages() -> Vec<GossipMessage> {
         signature: vote(index, VoteKind::Prevote, 5, 1, HASH).signature,
     });
     let body = Bytes::from(vec![7; 200_000]);
-    let head = PartsHead::sign(5, 1, HASH, &body, &CHAIN, |digest| signer(1).sign(digest));
+    let head = PartsHeader::sign(5, 1, HASH, &body, &CHAIN, |digest| signer(1).sign(digest));
     let mut messages = vec![
         GossipMessage::Vote(vote(0, VoteKind::Prevote, 5, 1, HASH)),
         GossipMessage::Vote(vote(0, VoteKind::Precommit, 5, 1, B256::ZERO)),
@@ -46,15 +46,15 @@ fn messages() -> Vec<GossipMessage> {
 }
 
 #[test]
-fn messages_come_back_as_they_went() {
+fn gossip_messages_round_trip() {
     for message in messages() {
         assert_eq!(GossipMessage::decode(&message.encoded(7)).unwrap(), message);
-        assert_ne!(message.encoded(7), message.encoded(8), "a repetition is another message");
+        assert_ne!(message.encoded(7), message.encoded(8), "a rebroadcast should have different bytes");
     }
 }
 
 #[test]
-fn a_vote_is_encoded_as_documented() {
+fn vote_encoding_matches_specification() {
     let mut vote = vote(0, VoteKind::Precommit, 5, 1, HASH);
     vote.validator = [0x33; 20].into();
     vote.signature = [0x44; 65].into();
@@ -66,43 +66,44 @@ fn a_vote_is_encoded_as_documented() {
 }
 
 #[test]
-fn rounds_and_polkas_that_cannot_be_are_refused() {
+fn rejects_invalid_rounds_and_nil_proposals() {
     let late = proposal(Some(3));
     assert!(GossipMessage::decode(&GossipMessage::Proposal(late).encoded(0)).is_err());
-    let nothing = SignedProposal { block_hash: B256::ZERO, ..proposal(None) };
-    assert!(GossipMessage::decode(&GossipMessage::Proposal(nothing).encoded(0)).is_err());
+    let nil = SignedProposal { block_hash: B256::ZERO, ..proposal(None) };
+    assert!(GossipMessage::decode(&GossipMessage::Proposal(nil).encoded(0)).is_err());
     let mut far = vote(0, VoteKind::Prevote, 5, crate::message::ROUND_MAX, HASH);
     assert!(GossipMessage::decode(&GossipMessage::Vote(far).encoded(0)).is_ok());
     far.round += 1;
     assert!(GossipMessage::decode(&GossipMessage::Vote(far).encoded(0)).is_err());
 }
 
-fn entries() -> Vec<LogEntry> {
-    let judged = JudgedBlock { round: 2, valid_round: Some(0), proposer: address(1), block_hash: HASH, is_valid: true };
+fn entries() -> Vec<WalEntry> {
+    let validity =
+        BlockValidity { round: 2, valid_round: Some(0), proposer: address(1), block_hash: HASH, is_valid: true };
     vec![
-        LogEntry::Vote(vote(0, VoteKind::Prevote, 5, 1, HASH)),
-        LogEntry::Proposal(proposal(None)),
-        LogEntry::Judged(judged),
-        LogEntry::WaitEnded { step: Step::Precommit, round: 9 },
-        LogEntry::Body { block_hash: HASH, body: Bytes::from_static(b"a block") },
+        WalEntry::Vote(vote(0, VoteKind::Prevote, 5, 1, HASH)),
+        WalEntry::Proposal(proposal(None)),
+        WalEntry::Validity(validity),
+        WalEntry::Timeout { step: Step::Precommit, round: 9 },
+        WalEntry::Body { block_hash: HASH, body: Bytes::from_static(b"a block") },
     ]
 }
 
 #[test]
-fn log_entries_come_back_as_they_went_in() {
+fn wal_entries_round_trip() {
     for entry in entries() {
-        assert_eq!(LogEntry::decode(&entry.encoded()).unwrap(), entry);
+        assert_eq!(WalEntry::decode(&entry.encoded()).unwrap(), entry);
         if let Some(input) = entry.to_input(5) {
-            assert_eq!(LogEntry::of_input(&input).unwrap(), entry);
+            assert_eq!(WalEntry::from_input(&input).unwrap(), entry);
         }
     }
-    let judged = hex::encode(entries()[2].encoded());
+    let validity = hex::encode(entries()[2].encoded());
     let fields = "02".to_owned() + "01" + "94" + &hex::encode(address(1)) + "a0" + &"22".repeat(32) + "01";
-    assert_eq!(judged, "04f8".to_owned() + &format!("{:02x}", fields.len() / 2) + &fields);
+    assert_eq!(validity, "04f8".to_owned() + &format!("{:02x}", fields.len() / 2) + &fields);
 }
 
 #[test]
-fn sync_messages_come_back_as_they_went() {
+fn sync_messages_round_trip() {
     for request in [SyncRequest::Head, SyncRequest::Blocks { from: 7, count: 64 }] {
         assert_eq!(SyncRequest::decode(&request.encoded()).unwrap(), request);
     }
@@ -119,7 +120,7 @@ fn sync_messages_come_back_as_they_went() {
 
 fn decode_all(bytes: &[u8]) {
     let _ = GossipMessage::decode(bytes);
-    let _ = LogEntry::decode(&Bytes::copy_from_slice(bytes));
+    let _ = WalEntry::decode(&Bytes::copy_from_slice(bytes));
     let _ = SyncRequest::decode(bytes);
     let _ = SyncResponse::decode(bytes);
     let _ = CommitCertificate::decode_exact(bytes);
@@ -128,7 +129,7 @@ fn decode_all(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    fn arbitrary_bytes_are_answered(bytes in proptest::collection::vec(any::<u8>(), 0..400), kind in 1_u8..7) {
+    fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400), kind in 1_u8..7) {
         decode_all(&bytes);
         let mut with_head = vec![1, kind, 0, 0];
         with_head.extend(&bytes);
@@ -138,7 +139,7 @@ proptest! {
     }
 
     #[test]
-    fn spoilt_messages_are_answered(which in 0_usize..9, at: usize, byte: u8, cut: usize) {
+    fn mutated_messages_do_not_panic(which in 0_usize..9, at: usize, byte: u8, cut: usize) {
         let all = messages();
         let mut bytes = all[which % all.len()].encoded(0).to_vec();
         let at = at % bytes.len();

@@ -1,12 +1,12 @@
-//! Tests of single parts. Whole machines are tested in `tests/consensus`.
+//! Unit tests of individual components. `tests/consensus` tests complete state machines.
 mod certificates;
 mod decoders;
-mod folder;
+mod directory;
 mod limits;
-mod log_file;
+mod sign_state;
 mod signatures;
-mod signing_record;
-mod waits;
+mod timeouts;
+mod wal_file;
 
 use crate::{
     CommitCertificate, CommitSignature, Secp256k1Signer, SignedStep, SignedVote, Signer, Statement, ValidatorSet,
@@ -44,8 +44,8 @@ pub(crate) fn vote(index: u64, kind: VoteKind, height: u64, round: u32, block_ha
     SignedVote { kind, height, round, block_hash, validator: address(index), signature }
 }
 
-/// A statement of a step.
-pub(crate) fn said(height: u64, round: u32, step: SignedStep, block_hash: B256) -> Statement {
+/// Builds the statement for a step.
+pub(crate) fn statement_at(height: u64, round: u32, step: SignedStep, block_hash: B256) -> Statement {
     let kind = match step {
         SignedStep::Precommit => VoteKind::Precommit,
         SignedStep::Prevote => VoteKind::Prevote,

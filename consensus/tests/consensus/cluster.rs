@@ -1,17 +1,17 @@
-//! The cluster: nodes, a network, and a clock that jumps to the next thing that happens.
-use crate::node::{BEGIN_UNIX_MS, CHAIN, Node};
+//! A simulated cluster: nodes, a network, and a virtual clock that jumps to the next event.
+use crate::node::{CHAIN, START_UNIX_MS, SimulatedNode};
 use alloy_primitives::{Address, B256, Bytes as AlloyBytes, keccak256};
 use alloy_rlp::Decodable;
 use bytes::Bytes;
 use pervade_chainspec::ValidatorConfig;
 use pervade_consensus::{
-    Action, Equivocation, Event, MissingRecord, Notice, Now, Offence, PeerId, Secp256k1Signer, Settings, SignedVote,
-    Signer, SplitMix64, Topic, VoteKind,
+    Action, ConsensusSettings, Equivocation, Event, MissingSignState, Notice, Now, Offense, PeerId, Secp256k1Signer,
+    SignedVote, Signer, SplitMix64, Topic, VoteKind,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone)]
-pub struct Options {
+pub struct ClusterOptions {
     pub validators: usize,
     pub followers: usize,
     pub seed: u64,
@@ -19,15 +19,15 @@ pub struct Options {
     pub delay_ms: (u64, u64),
     pub block_period_ms: u64,
     pub empty_block_period_ms: u64,
-    /// There is always work.
+    /// Whether there is always pending work.
     pub is_loaded: bool,
-    /// Bytes of padding in a block.
+    /// The number of padding bytes in each block.
     pub block_bytes: usize,
-    /// From a height on, only these validators are in the set; the last entry that has begun counts.
+    /// Validator set changes, as a starting height and member indexes. The last applicable entry wins.
     pub changes: Vec<(u64, Vec<usize>)>,
 }
 
-impl Default for Options {
+impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
             validators: 4,
@@ -44,36 +44,36 @@ impl Default for Options {
     }
 }
 
-pub struct Cluster {
-    pub options: Options,
-    pub nodes: Vec<Node>,
+pub struct SimulatedCluster {
+    pub options: ClusterOptions,
+    pub nodes: Vec<SimulatedNode>,
     pub validators: Vec<ValidatorConfig>,
     pub now_ms: u64,
     pub random: SplitMix64,
-    /// When each height was decided first, and as what.
+    /// The time of the first decision and the decided block hash, by height.
     pub decided: BTreeMap<u64, (u64, B256)>,
     pub notices: Vec<(usize, Notice)>,
     pub evidence: Vec<Equivocation>,
-    pub offences: Vec<(usize, Offence)>,
-    /// Everything that happened, folded into a hash.
+    pub offenses: Vec<(usize, Offense)>,
+    /// A running hash of all events, for checking determinism.
     pub trace: B256,
     queue: BTreeMap<(u64, u64), (usize, u64, Event)>,
     sequence: u64,
     signed: BTreeMap<(Address, VoteKind, u64, u32), B256>,
-    /// Validators whose double signing is meant.
+    /// The validators that are expected to double sign.
     pub byzantine: BTreeSet<Address>,
-    /// Validators whose blocks pay another one.
+    /// Maps a validator to another validator that its blocks pay instead.
     pub pays: BTreeMap<usize, usize>,
-    cut_off: BTreeSet<usize>,
-    asked: BTreeMap<u64, (usize, u64)>,
+    partition: BTreeSet<usize>,
+    requests: BTreeMap<u64, (usize, u64)>,
 }
 
 pub fn key(index: usize) -> B256 {
     keccak256(format!("validator {index}"))
 }
 
-impl Cluster {
-    pub fn new(options: Options) -> Self {
+impl SimulatedCluster {
+    pub fn new(options: ClusterOptions) -> Self {
         let validators = (0..options.validators).map(|index| ValidatorConfig {
             account: Address::repeat_byte(index as u8 + 1),
             public_key: AlloyBytes::copy_from_slice(Secp256k1Signer::new(&key(index)).unwrap().public_key().as_slice()),
@@ -81,7 +81,8 @@ impl Cluster {
         });
         let validators: Vec<_> = validators.collect();
         let total = options.validators + options.followers;
-        let nodes = (0..total).map(|index| Node::new((index < options.validators).then(|| key(index)))).collect();
+        let nodes =
+            (0..total).map(|index| SimulatedNode::new((index < options.validators).then(|| key(index)))).collect();
         let mut cluster = Self {
             random: SplitMix64::new(options.seed),
             options,
@@ -91,24 +92,24 @@ impl Cluster {
             decided: BTreeMap::new(),
             notices: Vec::new(),
             evidence: Vec::new(),
-            offences: Vec::new(),
+            offenses: Vec::new(),
             trace: B256::ZERO,
             queue: BTreeMap::new(),
             sequence: 0,
             signed: BTreeMap::new(),
             byzantine: BTreeSet::new(),
             pays: BTreeMap::new(),
-            cut_off: BTreeSet::new(),
-            asked: BTreeMap::new(),
+            partition: BTreeSet::new(),
+            requests: BTreeMap::new(),
         };
         for index in 0..total {
-            cluster.start(index, MissingRecord::Create { silent_through: 0 });
+            cluster.start(index, MissingSignState::Create { low_watermark: 0 });
         }
         cluster
     }
 
-    pub fn start(&mut self, index: usize, missing: MissingRecord) {
-        let settings = Settings {
+    pub fn start(&mut self, index: usize, missing: MissingSignState) {
+        let settings = ConsensusSettings {
             chain: CHAIN,
             block_period_ms: self.options.block_period_ms,
             empty_block_period_ms: self.options.empty_block_period_ms,
@@ -128,7 +129,7 @@ impl Cluster {
         self.give_work(index);
     }
 
-    /// The event that starts the node's next height, with the set that decides it.
+    /// Returns the event that starts a node's next height.
     fn start_height(&self, index: usize) -> Event {
         let height = self.nodes[index].chain.len() as u64 + 1;
         let change = self.options.changes.iter().rev().find(|(from, _)| *from <= height);
@@ -140,19 +141,19 @@ impl Cluster {
     }
 
     pub fn restart(&mut self, index: usize) {
-        self.start(index, MissingRecord::Refuse);
+        self.start(index, MissingSignState::Fail);
     }
 
-    /// The signer of some nodes is there again, and they notice.
-    pub fn signer_is_back(&mut self, nodes: &[usize]) {
+    /// Notifies these nodes that their remote signer is reachable again.
+    pub fn reconnect_signer(&mut self, nodes: &[usize]) {
         for index in nodes.iter().copied() {
             let Some(files) = &self.nodes[index].files else { continue };
-            let log = files.lock().unwrap().read_log().unwrap();
-            self.step(index, Event::SignerBack { log });
+            let wal = files.lock().unwrap().read_wal().unwrap();
+            self.step(index, Event::SignerReconnected { wal });
         }
     }
 
-    /// The node's power goes: what was not synced is kept, lost or torn.
+    /// Simulates a power loss, in which each unsynced write is kept, lost or torn.
     pub fn crash(&mut self, index: usize) {
         self.nodes[index].stop();
         self.nodes[index].store.lock().unwrap().lose_power(&mut self.random);
@@ -162,16 +163,16 @@ impl Cluster {
         self.nodes.get(index).is_some_and(|node| node.machine.is_some())
     }
 
-    /// Messages from and to these nodes are lost until it is called again.
-    pub fn cut_off(&mut self, nodes: &[usize]) {
-        self.cut_off = nodes.iter().copied().collect();
+    /// Partitions these nodes from the others, replacing any previous partition.
+    pub fn partition(&mut self, nodes: &[usize]) {
+        self.partition = nodes.iter().copied().collect();
     }
 
     pub fn heads(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.chain.len() as u64).collect()
     }
 
-    /// Lets everybody know that there is work, once.
+    /// Delivers one `WorkPending` event to every node.
     pub fn work(&mut self) {
         for index in 0..self.nodes.len() {
             self.after(1, index, Event::WorkPending);
@@ -187,13 +188,13 @@ impl Cluster {
         self.now_ms = end_ms;
     }
 
-    /// Runs until all nodes that are up have this head; panics after a limit.
+    /// Runs until all running nodes reach `head`, and returns the elapsed time. Panics after `limit_ms`.
     pub fn run_to(&mut self, head: u64, limit_ms: u64) -> u64 {
-        let begin_ms = self.now_ms;
-        while self.now_ms < begin_ms + limit_ms {
+        let start_ms = self.now_ms;
+        while self.now_ms < start_ms + limit_ms {
             let behind = self.nodes.iter().any(|node| node.machine.is_some() && (node.chain.len() as u64) < head);
             if !behind {
-                return self.now_ms - begin_ms;
+                return self.now_ms - start_ms;
             }
             self.run_for(20);
         }
@@ -214,28 +215,28 @@ impl Cluster {
             }
         }
         while let Some(entry) = self.queue.first_entry().filter(|entry| entry.key().0 <= self.now_ms) {
-            let (index, life, event) = entry.remove();
-            if self.nodes[index].life == life {
+            let (index, incarnation, event) = entry.remove();
+            if self.nodes[index].incarnation == incarnation {
                 self.step(index, event);
             }
         }
     }
 
-    /// Something happens to a node later, if it lives on until then.
+    /// Schedules an event for a node. The event is dropped if the node stops or restarts first.
     pub fn after(&mut self, ms: u64, index: usize, event: Event) {
         self.sequence += 1;
-        let life = self.nodes[index].life;
-        self.queue.insert((self.now_ms + ms, self.sequence), (index, life, event));
+        let incarnation = self.nodes[index].incarnation;
+        self.queue.insert((self.now_ms + ms, self.sequence), (index, incarnation, event));
     }
 
-    /// Sends something over the network.
+    /// Delivers an event over the simulated network, subject to loss, delay and partitions.
     fn send(&mut self, from: usize, to: usize, event: Event) {
-        let is_cut = self.cut_off.contains(&from) != self.cut_off.contains(&to);
-        if is_cut || self.random.below(100) < self.options.loss_percent || !self.is_up(to) {
+        let is_partitioned = self.partition.contains(&from) != self.partition.contains(&to);
+        if is_partitioned || self.random.below(100) < self.options.loss_percent || !self.is_up(to) {
             return;
         }
-        let (least, most) = self.options.delay_ms;
-        let delay_ms = least + self.random.below(most - least + 1);
+        let (min, max) = self.options.delay_ms;
+        let delay_ms = min + self.random.below(max - min + 1);
         self.after(delay_ms, to, event);
     }
 
@@ -250,16 +251,16 @@ impl Cluster {
         }
     }
 
-    /// No honest key signs twice, whatever became of its node.
+    /// Asserts that no honest validator double signs.
     fn check_vote(&mut self, bytes: &Bytes) {
         if bytes[1] != 1 {
             return;
         }
         let vote = SignedVote::decode(&mut &bytes[4..]).unwrap();
-        let place = (vote.validator, vote.kind, vote.height, vote.round);
-        let before = *self.signed.entry(place).or_insert(vote.block_hash);
+        let position = (vote.validator, vote.kind, vote.height, vote.round);
+        let before = *self.signed.entry(position).or_insert(vote.block_hash);
         if !self.byzantine.contains(&vote.validator) {
-            assert_eq!(before, vote.block_hash, "seed {}: signed twice at {place:?}", self.options.seed);
+            assert_eq!(before, vote.block_hash, "seed {}: double signed at {position:?}", self.options.seed);
         }
     }
 
@@ -272,18 +273,18 @@ impl Cluster {
     pub fn step(&mut self, index: usize, event: Event) {
         self.trace =
             keccak256([self.trace.as_slice(), format!("{index} {} {event:?}", self.now_ms).as_bytes()].concat());
-        let unix_ms = (BEGIN_UNIX_MS + self.now_ms).checked_add_signed(self.nodes[index].skew_ms).unwrap();
+        let unix_ms = (START_UNIX_MS + self.now_ms).checked_add_signed(self.nodes[index].skew_ms).unwrap();
         let now = Now { monotonic_ms: self.now_ms, unix_ms };
         let Some(machine) = &mut self.nodes[index].machine else { return };
         for action in machine.step(now, event) {
-            if !self.carry_out(index, action, unix_ms) {
+            if !self.execute(index, action, unix_ms) {
                 return;
             }
         }
     }
 
-    /// `false` if the node died of it.
-    fn carry_out(&mut self, index: usize, action: Action, unix_ms: u64) -> bool {
+    /// Executes an action. Returns `false` if the node crashed as a result.
+    fn execute(&mut self, index: usize, action: Action, unix_ms: u64) -> bool {
         match action {
             Action::Persist(persist) => {
                 let written = self.nodes[index].files.as_ref().unwrap().lock().unwrap().persist(&persist);
@@ -308,7 +309,7 @@ impl Cluster {
             Action::Decide { certificate, body, .. } => {
                 let height = certificate.height;
                 let (_, agreed) = *self.decided.entry(height).or_insert((self.now_ms, certificate.block_hash));
-                assert_eq!(agreed, certificate.block_hash, "seed {}: a fork at {height}", self.options.seed);
+                assert_eq!(agreed, certificate.block_hash, "seed {}: fork at height {height}", self.options.seed);
                 self.nodes[index].chain.push(pervade_consensus::DecidedBlock { certificate, body });
                 for other in 0..self.nodes.len() {
                     self.send(index, other, Event::PeerHead { peer: peer(index), head: height });
@@ -323,20 +324,20 @@ impl Cluster {
             Action::SetAlarm { at_ms } => self.nodes[index].alarm_ms = Some(at_ms),
             Action::SendRequest { id, peer: to, bytes } => {
                 self.sequence += 1;
-                self.asked.insert(self.sequence, (index, id));
+                self.requests.insert(self.sequence, (index, id));
                 let request = Event::Request { id: self.sequence, peer: peer(index), bytes };
                 self.send(index, usize::from(to.as_bytes()[0]), request);
             }
             Action::Respond { id, bytes } => {
-                let Some((asker, request)) = self.asked.get(&id).copied() else { return true };
-                self.send(index, asker, Event::Response { id: request, peer: peer(index), bytes });
+                let Some((requester, request)) = self.requests.get(&id).copied() else { return true };
+                self.send(index, requester, Event::Response { id: request, peer: peer(index), bytes });
             }
             Action::LoadBlocks { id, from, count_max, .. } => {
                 let blocks = self.nodes[index].chain.iter().skip(from as usize - 1).take(count_max as usize);
                 let blocks = blocks.cloned().collect();
                 self.after(1, index, Event::BlocksLoaded { id, blocks });
             }
-            Action::Report { offence, .. } => self.offences.push((index, offence)),
+            Action::Report { offense, .. } => self.offenses.push((index, offense)),
             Action::StoreEquivocation(evidence) => self.evidence.push(evidence),
             Action::Notice(notice) => self.notices.push((index, notice)),
         }

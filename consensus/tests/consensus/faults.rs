@@ -1,15 +1,15 @@
-//! Validators that lie, and files that rot.
+//! Tests with Byzantine validators, malicious peers and corrupt files.
 use crate::{
-    cluster::{Cluster, Options, key, peer},
+    cluster::{ClusterOptions, SimulatedCluster, key, peer},
     node::{CHAIN, beneficiary_of},
 };
 use alloy_primitives::{B256, keccak256};
 use alloy_rlp::Encodable;
 use bytes::Bytes;
 use pervade_consensus::{
-    ConsensusError, ConsensusFiles, Equivocation, Event, MemoryStore, MissingRecord, Notice, Secp256k1Signer,
-    Secp256k1Verifier, SignedProposal, SignedVote, Signer, SilenceReason, Topic, ValidatorSet, VoteKind,
-    record::RECORD_FILE, signing::consensus_address,
+    ConsensusError, ConsensusFiles, Equivocation, Event, MemoryStore, MissingSignState, Notice, Secp256k1Signer,
+    Secp256k1Verifier, SignedProposal, SignedVote, Signer, SigningDisabledReason, Topic, ValidatorSet, VoteKind,
+    sign_state::SIGN_STATE_FILE, signing::consensus_address,
 };
 
 fn message(kind: u8, content: &impl Encodable) -> Bytes {
@@ -27,12 +27,12 @@ fn vote(index: usize, height: u64, round: u32, block_hash: B256) -> SignedVote {
 }
 
 #[test]
-fn an_equivocating_voter_is_caught() {
-    let mut cluster = Cluster::new(Options::default());
+fn detects_equivocating_voter() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(2, 3_000);
     cluster.crash(3);
-    let double = vote(3, 0, 0, B256::ZERO).validator;
-    cluster.byzantine.insert(double);
+    let equivocator = vote(3, 0, 0, B256::ZERO).validator;
+    cluster.byzantine.insert(equivocator);
     for _ in 0..20 {
         let height = cluster.heads()[0] + 1;
         for other in [B256::ZERO, B256::repeat_byte(1)] {
@@ -42,8 +42,8 @@ fn an_equivocating_voter_is_caught() {
     }
     let set = ValidatorSet::new(&cluster.validators).unwrap();
     let verifier = Secp256k1Verifier::default();
-    let caught = cluster.evidence.iter().filter(|found| found.validator() == double);
-    assert!(caught.clone().count() > 0, "nobody saw it");
+    let caught = cluster.evidence.iter().filter(|found| found.validator() == equivocator);
+    assert!(caught.clone().count() > 0, "no node collected evidence");
     for found in caught {
         found.verify(&CHAIN, &set, &verifier).unwrap();
         assert_eq!(Equivocation::decode_exact(&found.encoded()).unwrap(), *found);
@@ -51,8 +51,8 @@ fn an_equivocating_voter_is_caught() {
 }
 
 #[test]
-fn an_equivocating_proposer_is_caught() {
-    let mut cluster = Cluster::new(Options::default());
+fn detects_equivocating_proposer() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(2, 3_000);
     let set = ValidatorSet::new(&cluster.validators).unwrap();
     for _ in 0..40 {
@@ -66,7 +66,7 @@ fn an_equivocating_proposer_is_caught() {
             let (polka_round, signature) = (None, Default::default());
             let unsigned = SignedProposal { height, round: 0, polka_round, block_hash, proposer, signature };
             let signed = SignedProposal { signature: signer.sign(unsigned.digest(&CHAIN)), ..unsigned };
-            // From elsewhere, so that its own node does not see it.
+            // Bypass the proposer's own node, which would otherwise stop signing.
             for to in (0..4).filter(|to| *to != index) {
                 let bytes = message(2, &signed);
                 cluster.after(1, to, Event::Message { id: 0, peer: peer(9), topic: Topic::Consensus, bytes });
@@ -75,15 +75,15 @@ fn an_equivocating_proposer_is_caught() {
         cluster.run_for(100);
     }
     let proposals = cluster.evidence.iter().filter(|found| matches!(found, Equivocation::Proposals { .. }));
-    assert!(proposals.clone().count() > 0, "nobody saw it");
+    assert!(proposals.clone().count() > 0, "no node collected evidence");
     for found in proposals {
         found.verify(&CHAIN, &set, &Secp256k1Verifier::default()).unwrap();
     }
 }
 
 #[test]
-fn a_proposer_whose_blocks_pay_another_loses_its_turns_and_nothing_else() {
-    let mut cluster = Cluster::new(Options::default());
+fn proposer_with_wrong_beneficiary_only_loses_its_slots() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.pays.insert(1, 2);
     cluster.run_for(20_000);
     let head = cluster.heads().into_iter().min().unwrap();
@@ -103,8 +103,8 @@ fn a_proposer_whose_blocks_pay_another_loses_its_turns_and_nothing_else() {
 }
 
 #[test]
-fn a_vote_of_our_own_key_from_elsewhere_silences_us() {
-    let mut cluster = Cluster::new(Options::default());
+fn foreign_vote_with_own_key_disables_signing() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(2, 3_000);
     let height = cluster.heads()[0] + 1;
     cluster.byzantine.insert(vote(1, 0, 0, B256::ZERO).validator);
@@ -117,8 +117,8 @@ fn a_vote_of_our_own_key_from_elsewhere_silences_us() {
 }
 
 #[test]
-fn garbage_is_rejected_and_harms_nobody() {
-    let mut cluster = Cluster::new(Options::default());
+fn rejects_garbage_and_keeps_deciding() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     for round in 0..300_u64 {
         let mut bytes = vec![0; cluster.random.below(300) as usize];
         bytes.iter_mut().for_each(|byte| *byte = cluster.random.next_u64() as u8);
@@ -135,17 +135,17 @@ fn garbage_is_rejected_and_harms_nobody() {
         }
     }
     cluster.options.is_loaded = true;
-    let offences = |cluster: &Cluster| cluster.offences.len();
+    let offenses = |cluster: &SimulatedCluster| cluster.offenses.len();
     cluster.run_to(12, 6_000);
-    assert!(offences(&cluster) >= 1_000, "{}", offences(&cluster));
+    assert!(offenses(&cluster) >= 1_000, "{}", offenses(&cluster));
 }
 
 #[test]
-fn a_damaged_log_silences_its_height_and_no_more() {
-    let mut cluster = Cluster::new(Options::default());
+fn corrupt_wal_disables_signing_for_one_height() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(3, 3_000);
     cluster.run_for(60);
-    // In the middle of a height, after a vote.
+    // Stop in the middle of a height, after the node has voted.
     while cluster.nodes[0].machine.as_ref().unwrap().status().step != "precommit" {
         cluster.run_for(1);
     }
@@ -156,43 +156,43 @@ fn a_damaged_log_silences_its_height_and_no_more() {
     assert!(store.flip_bit("log", 8 * 40));
     drop(store);
     cluster.restart(0);
-    let silent = |notice: &Notice| matches!(notice, Notice::Silent { height: at, reason: SilenceReason::LogDamaged } if *at == height);
-    assert!(cluster.notices.iter().any(|(node, notice)| *node == 0 && silent(notice)));
+    let is_disabled = |notice: &Notice| matches!(notice, Notice::SigningDisabled { height: at, reason: SigningDisabledReason::WalCorrupt } if *at == height);
+    assert!(cluster.notices.iter().any(|(node, notice)| *node == 0 && is_disabled(notice)));
     cluster.run_to(height + 4, 10_000);
     assert!(cluster.nodes[0].machine.as_ref().unwrap().status().is_voting);
 }
 
 #[test]
-fn without_its_record_a_validator_does_not_start() {
-    let mut cluster = Cluster::new(Options::default());
+fn validator_requires_intact_matching_sign_state() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(2, 3_000);
     cluster.crash(0);
     let public_key = Secp256k1Signer::new(&key(0)).unwrap().public_key();
     let open =
-        |store: MemoryStore| ConsensusFiles::open(Box::new(store), &CHAIN, Some(&public_key), MissingRecord::Refuse);
+        |store: MemoryStore| ConsensusFiles::open(Box::new(store), &CHAIN, Some(&public_key), MissingSignState::Fail);
     let store = cluster.nodes[0].store.lock().unwrap().clone();
     let mut missing = store.clone();
-    missing.remove(RECORD_FILE);
-    assert!(matches!(open(missing).err(), Some(ConsensusError::SigningRecordMissing { .. })));
-    let mut damaged = store.clone();
+    missing.remove(SIGN_STATE_FILE);
+    assert!(matches!(open(missing).err(), Some(ConsensusError::SignStateMissing { .. })));
+    let mut corrupt = store.clone();
     for slot in 0..4 {
-        assert!(damaged.flip_bit(RECORD_FILE, 8 * (4096 * slot + 20)));
+        assert!(corrupt.flip_bit(SIGN_STATE_FILE, 8 * (4096 * slot + 20)));
     }
-    assert!(matches!(open(damaged).err(), Some(ConsensusError::SigningRecordDamaged { .. })));
+    assert!(matches!(open(corrupt).err(), Some(ConsensusError::SignStateCorrupt { .. })));
     let other = Secp256k1Signer::new(&keccak256("another")).unwrap().public_key();
-    let foreign = ConsensusFiles::open(Box::new(store), &CHAIN, Some(&other), MissingRecord::Refuse);
-    assert!(matches!(foreign.err(), Some(ConsensusError::SigningRecordForeign { .. })));
+    let foreign = ConsensusFiles::open(Box::new(store), &CHAIN, Some(&other), MissingSignState::Fail);
+    assert!(matches!(foreign.err(), Some(ConsensusError::SignStateMismatch { .. })));
 }
 
 #[test]
-fn peers_that_claim_blocks_and_send_none_do_not_stop_the_cluster() {
-    let mut cluster = Cluster::new(Options::default());
+fn false_head_claims_do_not_halt_consensus() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(5, 5_000);
-    // They take turns, so that one of them is always asked.
-    for turn in 0..40 {
+    // Rotate the malicious peers, so that a request to one of them is always pending.
+    for iteration in 0..40 {
         for index in 0..4 {
-            let liar = peer(100 + turn % 4);
-            cluster.after(1, index, Event::PeerHead { peer: liar, head: u64::MAX });
+            let attacker = peer(100 + iteration % 4);
+            cluster.after(1, index, Event::PeerHead { peer: attacker, head: u64::MAX });
         }
         cluster.run_for(500);
     }

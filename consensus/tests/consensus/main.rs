@@ -1,8 +1,10 @@
-//! Whole machines on a virtual clock: nodes of a cluster in one thread, with files in memory and a network that delays,
-//! loses and reorders. The same seed gives the same run.
+//! Deterministic simulation tests of complete state machines.
+//!
+//! All nodes run in one thread on a virtual clock, with in-memory files and a network that delays, drops and reorders
+//! messages. The same seed reproduces the same run.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-mod agreement;
 mod cluster;
+mod deciding;
 mod faults;
 mod node;
 mod pacing;

@@ -1,34 +1,34 @@
-//! A node of the test cluster: a machine, its files, and a ledger that is a list.
-use crate::signer::{Link, SharedSigner};
+//! A simulated node: a state machine, its files, and a list of blocks as its ledger.
+use crate::signer::{SharedSigner, SignerLink};
 use alloy_primitives::{Address, B256, keccak256};
 use bytes::Bytes;
 use pervade_chainspec::ValidatorConfig;
 use pervade_consensus::{
-    BlockVerdict, ChainIdentity, ConsensusFiles, DecidedBlock, Event, Machine, MemoryStore, MissingRecord,
-    Secp256k1Signer, Secp256k1Verifier, Settings, Signer, StartHeight,
+    BlockVerdict, ChainIdentity, ConsensusFiles, ConsensusSettings, DecidedBlock, Event, Machine, MemoryStore,
+    MissingSignState, Secp256k1Signer, Secp256k1Verifier, Signer, StartHeight,
 };
 use std::sync::{Arc, Mutex};
 
-/// Unix time at which every run begins, milliseconds.
-pub const BEGIN_UNIX_MS: u64 = 1_700_000_000_000;
-/// The chain of all tests.
+/// The Unix time at which every run starts, in milliseconds.
+pub const START_UNIX_MS: u64 = 1_700_000_000_000;
+/// The chain identity that all tests use.
 pub const CHAIN: ChainIdentity = ChainIdentity { chain_id: 1337, genesis_hash: B256::repeat_byte(7) };
 
-pub struct Node {
+pub struct SimulatedNode {
     pub machine: Option<Machine>,
     pub files: Option<Arc<Mutex<ConsensusFiles>>>,
     pub store: Arc<Mutex<MemoryStore>>,
     pub chain: Vec<DecidedBlock>,
     pub key: Option<B256>,
-    /// Has the key, and the signing record.
+    /// The remote signer, which holds the key and the sign state.
     pub signer: Option<SharedSigner>,
     pub alarm_ms: Option<u64>,
-    /// Counts starts: what was under way before a crash finds nobody.
-    pub life: u64,
+    /// A counter of starts and stops, used to discard events that were scheduled before a crash.
+    pub incarnation: u64,
     pub skew_ms: i64,
 }
 
-impl Node {
+impl SimulatedNode {
     pub fn new(key: Option<B256>) -> Self {
         Self {
             machine: None,
@@ -38,13 +38,13 @@ impl Node {
             key,
             signer: None,
             alarm_ms: None,
-            life: 0,
+            incarnation: 0,
             skew_ms: 0,
         }
     }
 
-    /// Starts the node from its files; the first event is for the caller to give.
-    pub fn start(&mut self, settings: Settings, missing: MissingRecord) {
+    /// Starts the node from its files. The caller must deliver the first event.
+    pub fn start(&mut self, settings: ConsensusSettings, missing: MissingSignState) {
         let key = self.key.filter(|_| self.signer.is_none());
         let signer = key.map(|key| Secp256k1Signer::new(&key).unwrap());
         let public_key = signer.as_ref().map(Signer::public_key);
@@ -54,7 +54,7 @@ impl Node {
         let verifier = Arc::new(Secp256k1Verifier::default());
         self.machine = Some(match &self.signer {
             Some(signer) => {
-                let link = Link { signer: signer.clone(), files: files.clone() };
+                let link = SignerLink { signer: signer.clone(), files: files.clone() };
                 Machine::with_signer(settings, Box::new(link), verifier, recovered)
             }
             None => {
@@ -64,14 +64,14 @@ impl Node {
         });
         self.files = Some(files);
         self.alarm_ms = None;
-        self.life += 1;
+        self.incarnation += 1;
     }
 
     pub fn stop(&mut self) {
         self.machine = None;
         self.files = None;
         self.alarm_ms = None;
-        self.life += 1;
+        self.incarnation += 1;
     }
 
     pub fn start_height(&self, validators: &[ValidatorConfig]) -> Event {
@@ -82,14 +82,14 @@ impl Node {
         })
     }
 
-    /// Hash and timestamp of the last block.
+    /// Returns the hash and timestamp of the last block.
     fn tip(&self) -> (B256, u64) {
-        self.chain.last().map_or((CHAIN.genesis_hash, BEGIN_UNIX_MS / 1000), |block| {
+        self.chain.last().map_or((CHAIN.genesis_hash, START_UNIX_MS / 1000), |block| {
             (block.certificate.block_hash, timestamp_of(&block.body))
         })
     }
 
-    /// A block on the tip, and its hash.
+    /// Builds a block on the tip, and returns its hash and body.
     pub fn build(&self, unix_ms: u64, salt: u64, beneficiary: Address, bytes: usize) -> (B256, Bytes) {
         let (parent, parent_timestamp_s) = self.tip();
         let mut body = Vec::new();
@@ -119,7 +119,7 @@ impl Node {
     }
 }
 
-/// Account that a block pays.
+/// Returns the fee recipient of a block.
 pub fn beneficiary_of(body: &[u8]) -> Address {
     Address::from_slice(&body[56..76])
 }

@@ -1,13 +1,13 @@
-//! Validators whose key and signing record are in another process.
+//! Tests validators that use a remote signer.
 use crate::{
-    cluster::{Cluster, Options, key},
+    cluster::{ClusterOptions, SimulatedCluster, key},
     signer::{SharedSigner, SignerProcess},
 };
 use alloy_primitives::Address;
 use pervade_consensus::{Notice, Secp256k1Signer, Signer, signing::consensus_address};
 
-/// Moves a validator's key and record into a signer of their own, as the guide for operators has it.
-fn move_key(cluster: &mut Cluster, index: usize) -> SharedSigner {
+/// Moves a validator's key and sign state to a remote signer, as the operator guide describes.
+fn move_key(cluster: &mut SimulatedCluster, index: usize) -> SharedSigner {
     cluster.nodes[index].stop();
     let signer = SignerProcess::take_over(key(index), &cluster.nodes[index].store);
     cluster.nodes[index].signer = Some(signer.clone());
@@ -19,24 +19,24 @@ fn address(index: usize) -> Address {
     consensus_address(&Secp256k1Signer::new(&key(index)).unwrap().public_key()).unwrap()
 }
 
-/// Of the last blocks, those that a validator has signed.
-fn signed(cluster: &Cluster, node: usize, validator: usize, last: usize) -> usize {
+/// Returns how many of a node's `last` blocks have the validator's signature in their certificate.
+fn signed(cluster: &SimulatedCluster, node: usize, validator: usize, last: usize) -> usize {
     let own = address(validator);
     let blocks = cluster.nodes[node].chain.iter().rev().take(last);
     blocks.filter(|block| block.certificate.signatures.iter().any(|signature| signature.address == own)).count()
 }
 
-fn is_voting(cluster: &Cluster, index: usize) -> bool {
+fn is_voting(cluster: &SimulatedCluster, index: usize) -> bool {
     cluster.nodes[index].machine.as_ref().unwrap().status().is_voting
 }
 
-/// Node and signer lose power at any operation of their disks. One validator alone must never lock itself out: nobody else
-/// decides the height for it.
+/// The node and the signer lose power at arbitrary disk operations. A sole validator must never lock itself out,
+/// because no other validator can decide the height.
 #[test]
-fn a_validator_goes_on_whenever_it_or_its_signer_loses_power() {
+fn validator_recovers_from_node_or_signer_power_loss() {
     for (validators, seeds) in [(1, 12), (4, 3)] {
         for seed in 0..seeds {
-            let mut cluster = Cluster::new(Options { validators, seed, ..Options::default() });
+            let mut cluster = SimulatedCluster::new(ClusterOptions { validators, seed, ..ClusterOptions::default() });
             cluster.run_to(2, 5_000);
             let signer = move_key(&mut cluster, 0);
             for _ in 0..15 {
@@ -46,8 +46,8 @@ fn a_validator_goes_on_whenever_it_or_its_signer_loses_power() {
                 } else {
                     signer.lock().unwrap().store.clone()
                 };
-                let begun = store.lock().unwrap().operations();
-                store.lock().unwrap().fail_from(begun + operation);
+                let operations = store.lock().unwrap().operations();
+                store.lock().unwrap().fail_from(operations + operation);
                 cluster.run_for(700);
                 if !cluster.is_up(0) {
                     cluster.restart(0);
@@ -55,7 +55,7 @@ fn a_validator_goes_on_whenever_it_or_its_signer_loses_power() {
                 if !signer.lock().unwrap().is_up() {
                     signer.lock().unwrap().lose_power(&mut cluster.random);
                     signer.lock().unwrap().start();
-                    cluster.signer_is_back(&[0]);
+                    cluster.reconnect_signer(&[0]);
                 }
                 cluster.run_for(300);
             }
@@ -70,8 +70,8 @@ fn a_validator_goes_on_whenever_it_or_its_signer_loses_power() {
 }
 
 #[test]
-fn a_node_follows_while_its_signer_is_away_and_votes_when_it_is_back() {
-    let mut cluster = Cluster::new(Options::default());
+fn node_follows_during_signer_outage_and_votes_afterward() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.run_to(3, 5_000);
     let signer = move_key(&mut cluster, 2);
     cluster.run_for(3_000);
@@ -82,14 +82,14 @@ fn a_node_follows_while_its_signer_is_away_and_votes_when_it_is_back() {
     assert!(heads[0] > 10 && heads[2] + 1 >= heads[0], "{heads:?}");
     assert!(!is_voting(&cluster, 2) && signed(&cluster, 0, 2, 5) == 0);
     signer.lock().unwrap().start();
-    cluster.signer_is_back(&[2]);
+    cluster.reconnect_signer(&[2]);
     cluster.run_to(heads[0] + 10, 10_000);
     assert!(is_voting(&cluster, 2) && signed(&cluster, 0, 2, 8) > 0);
 }
 
 #[test]
-fn two_validators_wait_for_the_signer_of_one_and_go_on_at_the_same_height() {
-    let mut cluster = Cluster::new(Options { validators: 2, ..Options::default() });
+fn two_validators_resume_same_height_after_signer_outage() {
+    let mut cluster = SimulatedCluster::new(ClusterOptions { validators: 2, ..ClusterOptions::default() });
     cluster.run_to(3, 5_000);
     let signer = move_key(&mut cluster, 1);
     cluster.run_for(2_000);
@@ -98,19 +98,20 @@ fn two_validators_wait_for_the_signer_of_one_and_go_on_at_the_same_height() {
         cluster.run_for(3_000);
         let head = cluster.heads()[0];
         cluster.run_for(3_000);
-        assert_eq!(cluster.heads()[0], head, "one of two decided");
+        assert_eq!(cluster.heads()[0], head, "one of two validators must not decide");
         signer.lock().unwrap().start();
-        cluster.signer_is_back(&[1]);
+        cluster.reconnect_signer(&[1]);
         cluster.run_to(head + 3, 30_000);
     }
 }
 
-/// Each vote that is sent is held against all others of its key: see `Cluster::check_vote`.
+/// `SimulatedCluster::check_vote` compares every broadcast vote with all other votes from the same key.
 #[test]
-fn two_nodes_with_one_signer_never_contradict_each_other_and_one_is_enough() {
+fn two_nodes_sharing_signer_fail_over_without_double_signing() {
     for seed in 0..4 {
-        let options = Options { followers: 1, seed, loss_percent: 5, delay_ms: (1, 40), ..Options::default() };
-        let mut cluster = Cluster::new(options);
+        let options =
+            ClusterOptions { followers: 1, seed, loss_percent: 5, delay_ms: (1, 40), ..ClusterOptions::default() };
+        let mut cluster = SimulatedCluster::new(options);
         cluster.run_to(2, 5_000);
         let signer = move_key(&mut cluster, 0);
         cluster.crash(4);
@@ -120,10 +121,10 @@ fn two_nodes_with_one_signer_never_contradict_each_other_and_one_is_enough() {
         for twin in [0, 4, 0, 4] {
             cluster.run_for(5_000);
             cluster.crash(twin);
-            // The other one alone: it votes from the next height on.
+            // The remaining node votes from the next height on.
             cluster.run_for(5_000);
             let other = 4 - twin;
-            assert!(signed(&cluster, other, 0, 10) > 0, "seed {seed}: nobody took over from {twin}");
+            assert!(signed(&cluster, other, 0, 10) > 0, "seed {seed}: no node took over from {twin}");
             cluster.restart(twin);
         }
         let alarmed = |notice: &Notice| matches!(notice, Notice::KeyInUseElsewhere { .. });

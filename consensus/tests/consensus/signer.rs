@@ -1,10 +1,10 @@
-//! A signer outside of its nodes, with a disk of its own.
+//! A simulated remote signer with its own disk.
 use crate::node::CHAIN;
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_consensus::{
-    ConsensusError, ConsensusFiles, FileStore, MemoryStore, MissingRecord, PublicKey, RecordingSigner, Secp256k1Signer,
-    Signature, Signer, SplitMix64, Statement, ValidatorSigner, record::RECORD_FILE,
+    ConsensusError, ConsensusFiles, FileStore, MemoryStore, MissingSignState, ProtectedSigner, PublicKey,
+    Secp256k1Signer, Signature, Signer, SplitMix64, Statement, ValidatorSigner, sign_state::SIGN_STATE_FILE,
 };
 use std::sync::{Arc, Mutex};
 
@@ -13,17 +13,17 @@ pub type SharedSigner = Arc<Mutex<SignerProcess>>;
 pub struct SignerProcess {
     key: B256,
     pub store: Arc<Mutex<MemoryStore>>,
-    /// `None`: it is down.
-    process: Option<RecordingSigner>,
+    /// The running signer, or `None` while it is down.
+    process: Option<ProtectedSigner>,
 }
 
 impl SignerProcess {
-    /// Starts with the record that a node had, which the node has no more.
+    /// Starts a signer with a node's sign state file, and removes that file from the node.
     pub fn take_over(key: B256, node: &Mutex<MemoryStore>) -> SharedSigner {
-        let record = node.lock().unwrap().read(RECORD_FILE).unwrap().unwrap();
-        node.lock().unwrap().remove(RECORD_FILE);
+        let contents = node.lock().unwrap().read(SIGN_STATE_FILE).unwrap().unwrap();
+        node.lock().unwrap().remove(SIGN_STATE_FILE);
         let mut store = MemoryStore::new();
-        store.write(RECORD_FILE, 0, &record).unwrap();
+        store.write(SIGN_STATE_FILE, 0, &contents).unwrap();
         store.sync_all();
         let mut signer = Self { key, store: Arc::new(Mutex::new(store)), process: None };
         signer.start();
@@ -37,7 +37,7 @@ impl SignerProcess {
     pub fn start(&mut self) {
         let key: Box<dyn Signer> = Box::new(Secp256k1Signer::new(&self.key).unwrap());
         let store = Box::new(self.store.clone());
-        self.process = Some(RecordingSigner::open(Box::new(key), CHAIN, store, MissingRecord::Refuse).unwrap());
+        self.process = Some(ProtectedSigner::open(Box::new(key), CHAIN, store, MissingSignState::Fail).unwrap());
     }
 
     pub fn lose_power(&mut self, random: &mut SplitMix64) {
@@ -46,31 +46,31 @@ impl SignerProcess {
     }
 }
 
-/// What a node has of its signer.
-pub struct Link {
+/// A node's connection to its remote signer.
+pub struct SignerLink {
     pub signer: SharedSigner,
     pub files: Arc<Mutex<ConsensusFiles>>,
 }
 
-impl ValidatorSigner for Link {
+impl ValidatorSigner for SignerLink {
     fn public_key(&self) -> PublicKey {
         Secp256k1Signer::new(&self.signer.lock().unwrap().key).unwrap().public_key()
     }
 
     fn sign(&mut self, statement: &Statement, _: B256, last: B256) -> Result<Signature, ConsensusError> {
         let mut signer = self.signer.lock().unwrap();
-        let away = |reason: &str| ConsensusError::SignerAway { reason: reason.into() };
-        let process = signer.process.as_mut().ok_or_else(|| away("it is down"))?;
+        let unavailable = |reason: &str| ConsensusError::SignerUnavailable { reason: reason.into() };
+        let process = signer.process.as_mut().ok_or_else(|| unavailable("signer is down"))?;
         match process.sign(&statement.message(&CHAIN), last) {
             Err(ConsensusError::File { .. }) => {
                 signer.process = None;
-                Err(away("it went down"))
+                Err(unavailable("signer crashed"))
             }
-            answer => answer,
+            result => result,
         }
     }
 
-    fn keeps_record(&self) -> bool {
+    fn owns_sign_state(&self) -> bool {
         true
     }
 

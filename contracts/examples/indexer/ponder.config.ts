@@ -1,7 +1,7 @@
 import { createConfig } from 'ponder';
 import { type Hex, parseAbi, stringToHex } from 'viem';
 
-// Which rows: DATABASE is what `database()` of the company's contract says.
+// Selects the rows to index. Set DATABASE to the result of `database()` on the company's contract.
 const args = { database: process.env.DATABASE as Hex, table: stringToHex('Shipment', { size: 32 }) };
 
 export default createConfig({

@@ -5,19 +5,19 @@ import {IThings} from "./pervade/IThings.sol";
 import {PervasiveContract} from "./pervade/PervasiveContract.sol";
 import {Services} from "./pervade/Services.sol";
 
-/// @title NAME asks a sensor, and keeps what it says
+/// @title NAME reads a sensor and stores its readings
 contract NAME is PervasiveContract {
     bytes32 private constant READINGS = "readings";
 
-    /// @notice The thing that is asked.
+    /// @notice The thing that this contract reads.
     bytes32 public immutable sensor;
-    /// @notice Why the last question had no answer; 0 if it had.
+    /// @notice The failure code of the latest request, or 0 if it succeeded.
     uint16 public failure;
 
     event Read(bytes32 indexed sensor, string value);
 
-    constructor(Services services_, string memory name, PervasiveContract before, string memory sensorId)
-        PervasiveContract(services_, name, before, 0)
+    constructor(Services services_, string memory name, PervasiveContract previous, string memory sensorId)
+        PervasiveContract(services_, name, previous, 0)
     {
         sensor = keccak256(bytes(sensorId));
     }
@@ -26,18 +26,18 @@ contract NAME is PervasiveContract {
         return "1";
     }
 
-    /// @notice Asks the sensor for its temperature. The value sent pays for the answer, and what is left of earlier ones: so not everybody
-    /// may ask.
+    /// @notice Requests the sensor's temperature. The request is paid from the value sent and from the contract's
+    /// remaining balance at the precompile, so only the upgrader may call this function.
     function ask() external payable onlyUpgrader returns (uint256 requestId) {
-        return _read(sensor, "temperature", IThings.Agreement.Gateway);
+        return _read(sensor, "temperature", IThings.Aggregation.Gateway);
     }
 
-    /// @return timeMs when the sensor answered last, Unix milliseconds
-    /// @return value what it said
+    /// @return timeMs The time of the latest response, in Unix milliseconds.
+    /// @return value The latest reading.
     function latest() external view returns (uint64 timeMs, string memory value) {
-        bytes memory said;
-        (timeMs, said) = _latest(READINGS);
-        value = string(said);
+        bytes memory stored;
+        (timeMs, stored) = _latest(READINGS);
+        value = string(stored);
     }
 
     function _onResult(uint256, bytes calldata result) internal override {

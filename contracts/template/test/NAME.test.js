@@ -18,25 +18,25 @@ after(() => chain.stop());
 
 const ask = async () => (await contract.ask({ value: parseEther('0.1') })).wait();
 
-test('it keeps what the sensor says', async () => {
+test('stores the reading of the sensor', async () => {
   await ask();
-  await sensor.answer('21.5');
+  await sensor.respond('21.5');
   assert.equal((await contract.latest()).value, '21.5');
 });
 
-test('it knows why the sensor did not answer', async () => {
+test('stores the failure code of a failed request', async () => {
   await ask();
-  await sensor.answer('', 2);
+  await sensor.respond('', 2);
   assert.equal(await contract.failure(), 2n);
 });
 
-test('what the answers did not use comes back', async () => {
+test('withdraws unused funds', async () => {
   const [free] = await sensor.things.balanceOf(contract);
   await (await contract.withdraw(chain.account(1), free)).wait();
   assert.deepEqual([...(await sensor.things.balanceOf(contract))], [0n, 0n]);
 });
 
-test('the next version has its data and its name', async () => {
+test('the next version inherits the data and the name', async () => {
   const first = await contract.getAddress();
   const next = await deploy('src/NAME.sol', [await services.getAddress(), '', first, SENSOR], chain.account(1));
   await (await contract.handOver(await next.getAddress())).wait();

@@ -1,5 +1,5 @@
-//! `eth_createAccessList`: the list with which a call touches nothing that is not on it.
-use super::{AccessListResult, CallEnvironment, CallRequest, halt_message, machine::Machine};
+//! `eth_createAccessList`: computes an access list that covers everything a call touches.
+use super::{AccessListResult, CallEnvironment, CallRequest, halt_message, runner::CallRunner};
 use crate::{ExecutionError, context::PervadeContext};
 use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Address, B256, U256};
@@ -17,7 +17,7 @@ use revm::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Runs until the list is stable. Each adds what the gas or the warmth of the one before opened.
+/// The maximum number of runs. A new list changes gas costs, so the next run may take another path and extend it.
 const ROUNDS_MAX: usize = 16;
 
 type Touched = BTreeMap<Address, BTreeSet<B256>>;
@@ -27,16 +27,16 @@ pub(super) fn create(
     environment: &CallEnvironment<'_>,
     request: &CallRequest,
 ) -> Result<AccessListResult, ExecutionError> {
-    let mut machine = Machine::new(environment, AccessRecorder::default())?;
+    let mut runner = CallRunner::new(environment, AccessRecorder::default())?;
     let mut request = request.clone();
-    // A transaction with a list has at least type 1.
+    // Setting an access list makes the transaction at least type 1.
     let given = request.access_list.take().unwrap_or_default();
     request.access_list = Some(AccessList::default());
     let gas_limit = request.gas.unwrap_or(environment.gas_max).min(environment.gas_max);
-    let transaction = machine.transaction(environment.spec.chain_id(), &request, gas_limit)?;
-    let free = free_addresses(&mut machine, &request)?;
-    let recorder = machine.inspector_mut();
-    recorder.free = free;
+    let transaction = runner.transaction(environment.spec.chain_id(), &request, gas_limit)?;
+    let always_warm = warm_by_default(&mut runner, &request)?;
+    let recorder = runner.inspector_mut();
+    recorder.always_warm = always_warm;
     for item in given.0 {
         recorder.touch(item.address);
         for slot in item.storage_keys {
@@ -45,11 +45,11 @@ pub(super) fn create(
     }
     let mut round = 0usize;
     loop {
-        let before = machine.inspector_mut().touched.clone();
+        let before = runner.inspector_mut().touched.clone();
         let access_list = list(&before);
-        let result = machine.inspect(TxEnv { access_list: access_list.clone(), ..transaction.clone() })?;
+        let result = runner.inspect(TxEnv { access_list: access_list.clone(), ..transaction.clone() })?;
         round = round.saturating_add(1);
-        if machine.inspector_mut().touched != before && round < ROUNDS_MAX {
+        if runner.inspector_mut().touched != before && round < ROUNDS_MAX {
             continue;
         }
         let error = match &result {
@@ -61,23 +61,24 @@ pub(super) fn create(
     }
 }
 
-/// Addresses that are warm without a list: sender, callee or created contract, precompiles, authorities.
-fn free_addresses(
-    machine: &mut Machine<'_, AccessRecorder>,
+/// Returns the addresses that are always warm: the sender, the callee or created contract, the precompiles and the
+/// EIP-7702 authorities.
+fn warm_by_default(
+    runner: &mut CallRunner<'_, AccessRecorder>,
     request: &CallRequest,
 ) -> Result<BTreeSet<Address>, ExecutionError> {
     let from = request.from.unwrap_or_default();
     let callee = match request.to {
         Some(to) => to,
-        None => from.create(request.nonce.map_or_else(|| machine.account(from).map(|account| account.0), Ok)?),
+        None => from.create(request.nonce.map_or_else(|| runner.account(from).map(|account| account.nonce), Ok)?),
     };
-    let mut free = BTreeSet::from([from, callee]);
-    free.extend(PrecompileProvider::<PervadeContext<&pervade_storage::StateView>>::warm_addresses(
-        &machine.evm().precompiles,
+    let mut always_warm = BTreeSet::from([from, callee]);
+    always_warm.extend(PrecompileProvider::<PervadeContext<&pervade_storage::StateView>>::warm_addresses(
+        &runner.evm().precompiles,
     ));
     let authorizations = request.authorization_list.iter().flatten();
-    free.extend(authorizations.filter_map(|authorization| authorization.recover_authority().ok()));
-    Ok(free)
+    always_warm.extend(authorizations.filter_map(|authorization| authorization.recover_authority().ok()));
+    Ok(always_warm)
 }
 
 fn list(touched: &Touched) -> AccessList {
@@ -87,16 +88,16 @@ fn list(touched: &Touched) -> AccessList {
     AccessList(items.collect())
 }
 
-/// Notes addresses and slots that instructions are about to touch.
+/// An inspector that records the addresses and slots that instructions access.
 #[derive(Default)]
 struct AccessRecorder {
-    free: BTreeSet<Address>,
+    always_warm: BTreeSet<Address>,
     touched: Touched,
 }
 
 impl AccessRecorder {
     fn touch(&mut self, address: Address) {
-        if !self.free.contains(&address) {
+        if !self.always_warm.contains(&address) {
             self.touched.entry(address).or_default();
         }
     }

@@ -1,7 +1,7 @@
-//! `eth_estimateGas`: a search for the least gas limit that makes a call succeed.
+//! `eth_estimateGas`: a binary search for the lowest gas limit at which a call succeeds.
 use super::{
     CallEnvironment, CallRequest, halt_message,
-    machine::{Machine, RunError},
+    runner::{CallRunner, RunError},
 };
 use crate::{ExecutionError, governance::transaction_gas_limit};
 use alloy_primitives::U256;
@@ -11,84 +11,88 @@ use revm::{
     primitives::hardfork::SpecId,
 };
 
-/// Gas of a plain transfer.
+/// The gas cost of a plain transfer.
 const TRANSFER_GAS: u64 = 21_000;
-/// What a callee of a value transfer gets for free (Yellow Paper, G_callstipend).
+/// The free gas that the recipient of a value transfer receives (Yellow Paper, G_callstipend).
 const CALL_STIPEND: u64 = 2_300;
-/// The search ends when its bounds are this near, in thousandths of the upper one.
+/// The distance between the bounds at which the search stops, in thousandths of the upper bound.
 const TOLERANCE_PER_MILLE: u64 = 15;
 
 /// See [`super::estimate_gas`].
 pub(super) fn estimate(environment: &CallEnvironment<'_>, request: &CallRequest) -> Result<u64, ExecutionError> {
-    let mut machine = Machine::new(environment, ())?;
-    let ask = request.gas.filter(|gas| *gas >= TRANSFER_GAS).unwrap_or(environment.header.gas_limit);
-    let mut highest = ask.min(environment.gas_max);
-    if machine.evm().ctx.cfg.spec.is_enabled_in(SpecId::OSAKA) {
+    let mut runner = CallRunner::new(environment, ())?;
+    let requested = request.gas.filter(|gas| *gas >= TRANSFER_GAS).unwrap_or(environment.header.gas_limit);
+    let mut highest = requested.min(environment.gas_max);
+    if runner.evm().ctx.cfg.spec.is_enabled_in(SpecId::OSAKA) {
         let CallEnvironment { spec, view, header, .. } = *environment;
         highest = highest.min(transaction_gas_limit(spec, view, header.number.saturating_add(1))?);
     }
-    let base_fee = machine.evm().ctx.block.basefee;
-    let transaction = machine.transaction(environment.spec.chain_id(), request, highest)?;
-    // Nobody is charged for a question without a price. But what the call does may depend on the base fee, as what a request
-    // to a thing sets aside: it would do less at none.
-    machine.set_base_fee(base_fee);
-    // The transaction will stand in a later block. What is kept by time, as requests to things, costs more as the first of a second.
+    let base_fee = runner.evm().ctx.block.basefee;
+    let transaction = runner.transaction(environment.spec.chain_id(), request, highest)?;
+    // A call without a gas price is not charged, but it must still see the real base fee. For example, a request to a
+    // thing reserves funds based on the base fee and would do less work if it were zero.
+    runner.set_base_fee(base_fee);
+    // The transaction will be included in a later block. Data that is indexed by time, such as requests to things,
+    // costs more gas for the first entry of each second.
     if environment.block_overrides.time.is_none() {
-        machine.advance_time();
+        runner.advance_time();
     }
-    highest = highest.min(affordable_gas(&mut machine, &transaction)?);
-    let run = |machine: &mut Machine<'_>, gas_limit: u64| match machine.run(TxEnv { gas_limit, ..transaction.clone() })
+    highest = highest.min(affordable_gas(&mut runner, &transaction)?);
+    let run = |runner: &mut CallRunner<'_>, gas_limit: u64| match runner.run(TxEnv { gas_limit, ..transaction.clone() })
     {
         Ok(result) => Ok(Some(result)),
         Err(RunError::TooLittleGas(_)) => Ok(None),
         Err(RunError::Other(error)) => Err(error),
     };
-    let succeeds = |machine: &mut Machine<'_>, gas_limit: u64| {
-        run(machine, gas_limit).map(|result| result.is_some_and(|result| result.is_success()))
+    let succeeds = |runner: &mut CallRunner<'_>, gas_limit: u64| {
+        run(runner, gas_limit).map(|result| result.is_some_and(|result| result.is_success()))
     };
 
     // A transfer to an account without code needs no search.
     if let Some(to) = request.to
         && request.input.is_empty()
         && highest >= TRANSFER_GAS
-        && !machine.account(to)?.2
-        && succeeds(&mut machine, TRANSFER_GAS)?
+        && !runner.account(to)?.has_code
+        && succeeds(&mut runner, TRANSFER_GAS)?
     {
         return Ok(TRANSFER_GAS);
     }
 
-    let (used, spent) = match run(&mut machine, highest)? {
+    let (used, spent) = match run(&mut runner, highest)? {
         Some(ExecutionResult::Success { gas, .. }) => (gas.tx_gas_used(), gas.total_gas_spent().max(gas.tx_gas_used())),
-        Some(ExecutionResult::Revert { output, .. }) => return Err(ExecutionError::Reverted { output }),
+        Some(ExecutionResult::Revert { output, .. }) => {
+            let diagnostic = runner.evm().ctx.chain.diagnostic(&output);
+            return Err(ExecutionError::Reverted { output, diagnostic });
+        }
         Some(ExecutionResult::Halt { reason, .. }) if !matches!(reason, HaltReason::OutOfGas(_)) => {
             return Err(ExecutionError::Halted { message: halt_message(&reason) });
         }
         _ => return Err(ExecutionError::GasAllowance { allowance: highest }),
     };
     let mut lowest = used.saturating_sub(1);
-    // Calls keep a 64th of the gas back (EIP-150), so a little more than what was spent is the likely answer.
+    // Calls withhold 1/64 of the gas (EIP-150), so the result is probably slightly above the gas spent.
     let likely = spent.saturating_add(CALL_STIPEND).saturating_mul(64) / 63;
     if likely < highest {
-        if succeeds(&mut machine, likely)? { highest = likely } else { lowest = likely }
+        if succeeds(&mut runner, likely)? { highest = likely } else { lowest = likely }
     }
     while lowest.saturating_add(1) < highest {
         let width = highest.saturating_sub(lowest);
         if width.saturating_mul(1000) < highest.saturating_mul(TOLERANCE_PER_MILLE) {
             break;
         }
-        // Most calls need little more than they use: the lower bound at most doubles.
+        // Most calls need little more gas than they use, so try at most twice the lower bound.
         let middle = lowest.midpoint(highest).min(lowest.saturating_mul(2));
-        if succeeds(&mut machine, middle)? { highest = middle } else { lowest = middle }
+        if succeeds(&mut runner, middle)? { highest = middle } else { lowest = middle }
     }
     Ok(highest)
 }
 
-/// Gas that the sender's balance pays for at the price that the request offers.
-fn affordable_gas(machine: &mut Machine<'_>, transaction: &TxEnv) -> Result<u64, ExecutionError> {
+/// Returns the amount of gas that the sender's balance can pay for at the transaction's gas price.
+fn affordable_gas(runner: &mut CallRunner<'_>, transaction: &TxEnv) -> Result<u64, ExecutionError> {
     if transaction.gas_price == 0 {
         return Ok(u64::MAX);
     }
-    let (_, balance, _) = machine.account(transaction.caller)?;
+    let balance = runner.account(transaction.caller)?.balance;
     if transaction.value > U256::ZERO && transaction.value >= balance {
         return Err(ExecutionError::InvalidTransaction("insufficient funds for transfer".into()));
     }

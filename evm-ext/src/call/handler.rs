@@ -1,4 +1,4 @@
-//! [`CallHandler`]: mainnet's rules without those that bind only transactions.
+//! [`CallHandler`]: the mainnet handler without the checks that apply only to real transactions.
 use crate::{context::PervadeContext, evm::PervadeEvm, state::StateError};
 use pervade_storage::StateReader;
 use revm::{
@@ -15,8 +15,8 @@ use revm::{
 };
 use std::marker::PhantomData;
 
-/// The block's gas limit does not count, and senders may have code (EIP-3607). Without validation nonces are not checked,
-/// and who offers no fee pays none whatever the base fee.
+/// A handler that ignores the block gas limit and allows senders with code (EIP-3607). If `validation` is off, it also
+/// skips the nonce check and accepts a zero fee regardless of the base fee.
 pub(crate) struct CallHandler<R, I> {
     validation: bool,
     types: PhantomData<(R, I)>,
@@ -36,7 +36,7 @@ impl<R: StateReader, I> Handler for CallHandler<R, I> {
     fn validate_env(&self, evm: &mut Self::Evm) -> Result<(), Self::Error> {
         let context = evm.ctx();
         if self.validation {
-            // Before the fees are looked at, as in geth.
+            // As in geth, the nonce is checked before the fees.
             let (caller, nonce) = (context.tx.caller, context.tx.nonce);
             let info = &context.journal_mut().load_account(caller)?.data.info;
             validate_account_nonce_and_code(info, nonce, true, false)?;
@@ -47,7 +47,7 @@ impl<R: StateReader, I> Handler for CallHandler<R, I> {
         let is_free = context.tx.gas_price == 0 && context.tx.gas_priority_fee.unwrap_or_default() == 0;
         let (gas_limit, base_fee, nonce) = (context.block.gas_limit, context.block.basefee, context.tx.nonce);
         context.block.gas_limit = u64::MAX;
-        // No rule of a question's: with the greatest one it runs, as in geth.
+        // As in geth, a call may run with the maximum nonce.
         context.tx.nonce = 0;
         if is_free && !self.validation {
             context.block.basefee = 0;
@@ -55,7 +55,7 @@ impl<R: StateReader, I> Handler for CallHandler<R, I> {
         let result: Result<(), Self::Error> = validate_env(&mut *context);
         (context.block.gas_limit, context.block.basefee, context.tx.nonce) = (gas_limit, base_fee, nonce);
         result?;
-        // Who cannot pay is told so before it is told how much gas is missing, as in geth.
+        // As in geth, insufficient funds are reported before insufficient intrinsic gas.
         let (block, tx, cfg, journal, _, _) = context.all_mut();
         let balance = journal.load_account(tx.caller)?.data.info.balance;
         calculate_caller_fee(balance, tx, block, cfg)?;
@@ -72,16 +72,16 @@ impl<R: StateReader, I> Handler for CallHandler<R, I> {
         let balance = calculate_caller_fee(*caller.balance(), tx, block, cfg)?;
         caller.set_balance(balance);
         if tx.kind.is_call() && !caller.bump_nonce() {
-            // As in geth, where the greatest nonce is checked of transactions only.
+            // The nonce wraps around, as in geth, which checks for the maximum nonce only in real transactions.
             caller.set_nonce(0);
         }
         Ok(())
     }
 }
 
-/// Tells a creation that the greatest nonce prevents for what it is: revm has it as one that succeeds without a contract. Its
-/// gas is given back.
-pub(crate) fn without_contract(result: ExecutionResult) -> ExecutionResult {
+/// Converts a contract creation that failed on nonce overflow into a halt. revm reports it as a success without a
+/// contract address. The unused gas is still refunded.
+pub(crate) fn halt_on_nonce_overflow(result: ExecutionResult) -> ExecutionResult {
     match result {
         ExecutionResult::Success { gas, output: Output::Create(_, None), .. } => {
             ExecutionResult::Halt { reason: HaltReason::NonceOverflow, gas, logs: Vec::new() }

@@ -1,18 +1,18 @@
-//! Single calls on a state, for `eth_call`, `eth_estimateGas` and `eth_createAccessList`.
+//! Read-only calls for `eth_call`, `eth_estimateGas` and `eth_createAccessList`.
 //!
-//! A call never changes anything: it runs on a throw-away block state over a [`StateView`], in the environment of one
-//! block, with overrides, a gas cap and a deadline. Its rules are a transaction's, but for the nonce, the sender's
-//! code (EIP-3607) and the block's gas limit, which a question need not respect.
+//! A call runs on a temporary state on top of a [`StateView`], in the environment of one block, with overrides, a gas
+//! cap and a deadline. It follows the rules for transactions, except those on the nonce, the sender's code (EIP-3607)
+//! and the block gas limit.
 mod access_list;
 mod estimate;
 mod fees;
 mod handler;
-mod machine;
 mod overrides;
 mod request;
 mod result;
+mod runner;
 
-pub(crate) use handler::{CallHandler, without_contract};
+pub(crate) use handler::{CallHandler, halt_on_nonce_overflow};
 pub(crate) use overrides::apply_overrides;
 pub use request::{AccountOverride, BlockOverrides, CallRequest, StateOverrides};
 pub(crate) use result::invalid_message;
@@ -20,56 +20,56 @@ pub use result::{AccessListResult, CallOutcome, CallResult, halt_message, revert
 
 use crate::ExecutionError;
 use alloy_consensus::Header;
-pub(crate) use machine::Machine;
 use pervade_chainspec::ChainSpec;
 use pervade_storage::StateView;
+pub(crate) use runner::CallRunner;
 use std::time::Duration;
 
-/// Where and within which limits a call runs.
+/// The state, block and limits with which a call runs.
 #[derive(Clone)]
 pub struct CallEnvironment<'a> {
-    /// The chain.
+    /// The chain specification.
     pub spec: &'a ChainSpec,
     /// The state that the call starts from.
     pub view: &'a StateView,
-    /// The block that the call sees as its own.
+    /// The header of the block in which the call runs.
     pub header: &'a Header,
-    /// What differs from that block.
+    /// The overrides to apply to `header`.
     pub block_overrides: BlockOverrides,
-    /// What differs from that state.
+    /// The overrides to apply to `view`.
     pub state_overrides: StateOverrides,
-    /// Gas that a call may ask for; also what it gets if it asks for none.
+    /// The maximum gas limit of a call, which is also the default.
     pub gas_max: u64,
-    /// The call is stopped after this time.
+    /// The time after which the call is aborted.
     pub time_max: Duration,
 }
 
-/// Runs a call (`eth_call`). A call that reverts or halts is a result, not an error.
+/// Runs a call (`eth_call`). A revert or halt is returned as a result, not as an error.
 ///
 /// # Errors
-/// [`ExecutionError::InvalidTransaction`] with geth's words (insufficient funds, fee cap below the base fee, intrinsic
-/// gas too low ...), [`ExecutionError::Timeout`], or a failed read.
+/// Returns [`ExecutionError::InvalidTransaction`] with geth's message if the call is invalid, for example because of
+/// insufficient funds. Also returns an error if the call times out or the state cannot be read.
 pub fn call(environment: &CallEnvironment<'_>, request: &CallRequest) -> Result<CallResult, ExecutionError> {
-    let mut machine = Machine::new(environment, ())?;
+    let mut runner = CallRunner::new(environment, ())?;
     let gas_limit = request.gas.unwrap_or(environment.gas_max).min(environment.gas_max);
-    let transaction = machine.transaction(environment.spec.chain_id(), request, gas_limit)?;
-    Ok(machine.run(transaction)?.into())
+    let transaction = runner.transaction(environment.spec.chain_id(), request, gas_limit)?;
+    let result = runner.run(transaction)?;
+    Ok(CallResult::new(result, &runner.evm().ctx.chain))
 }
 
-/// The least gas limit with which the call succeeds, within 1.5 % (`eth_estimateGas`).
+/// Returns the lowest gas limit at which the call succeeds, to within 1.5% (`eth_estimateGas`).
 ///
 /// # Errors
-/// As [`call`], and [`ExecutionError::Reverted`], [`ExecutionError::Halted`] or [`ExecutionError::GasAllowance`] when
-/// no gas limit makes it succeed.
+/// Returns the errors of [`call`]. If the call fails at every gas limit, returns [`ExecutionError::Reverted`],
+/// [`ExecutionError::Halted`] or [`ExecutionError::GasAllowance`].
 pub fn estimate_gas(environment: &CallEnvironment<'_>, request: &CallRequest) -> Result<u64, ExecutionError> {
     estimate::estimate(environment, request)
 }
 
-/// The accounts and slots that the call touches, as an access list with which it touches no others
-/// (`eth_createAccessList`).
+/// Returns an access list with all accounts and slots that the call touches (`eth_createAccessList`).
 ///
 /// # Errors
-/// As [`call`]; a reverting or halting call is told in [`AccessListResult::error`].
+/// Returns the errors of [`call`]. A revert or halt is reported in [`AccessListResult::error`] instead.
 pub fn create_access_list(
     environment: &CallEnvironment<'_>,
     request: &CallRequest,

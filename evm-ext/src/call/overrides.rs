@@ -1,24 +1,24 @@
-//! State that a question wants to be other than it is.
+//! Applies the state overrides of a call.
 use super::{AccountOverride, StateOverrides};
 use crate::{ExecutionError, precompiles::Precompiles, state::BlockState};
 use pervade_storage::StateReader;
 use revm::{bytecode::Bytecode, primitives::keccak256, state::AccountInfo};
 use std::collections::BTreeMap;
 
-/// Applies overrides to a state, and moves precompiles.
+/// Applies overrides to a state and moves precompiles.
 ///
 /// # Errors
-/// Both kinds of storage override for one account; an account that is moved and is no precompile, or to where another
-/// override is; a failed read.
+/// Returns an error if an account has both `state` and `stateDiff`, if a moved account is not a precompile, if its
+/// destination is also overridden, or if the state cannot be read.
 pub(crate) fn apply_overrides<R: StateReader>(
     state: &mut BlockState<R>,
     precompiles: &mut Precompiles,
     overrides: &StateOverrides,
 ) -> Result<(), ExecutionError> {
-    let refuse = |reason: String| Err(ExecutionError::InvalidTransaction(reason));
+    let invalid = |reason: String| Err(ExecutionError::InvalidTransaction(reason));
     for (address, change) in overrides {
         if change.state.is_some() && change.state_diff.is_some() {
-            return refuse(format!("account {address} has both 'state' and 'stateDiff'"));
+            return invalid(format!("account {address} has both 'state' and 'stateDiff'"));
         }
         if let Some(info) = overridden(state.account(*address)?, change) {
             state.set_account(*address, info)?;
@@ -30,17 +30,18 @@ pub(crate) fn apply_overrides<R: StateReader>(
         }
         match change.move_precompile_to {
             Some(to) if !precompiles.relocate(*address, to) => {
-                return refuse(format!("account {address} is not a precompile"));
+                return invalid(format!("account {address} is not a precompile"));
             }
-            Some(to) if overrides.contains_key(&to) => return refuse(format!("account {to} is already overridden")),
+            Some(to) if overrides.contains_key(&to) => return invalid(format!("account {to} is already overridden")),
             Some(_) => {}
-            None => precompiles.give_way(*address, change.code.is_some()),
+            None => precompiles.disable_if_overridden(*address, change.code.is_some()),
         }
     }
     Ok(())
 }
 
-/// The account as it is to be. None if nothing of it is overridden: an account that does not exist is not created by that.
+/// Returns the account with the override applied, or `None` if the override is empty. An empty override must not create
+/// the account.
 fn overridden(account: Option<&AccountInfo>, change: &AccountOverride) -> Option<AccountInfo> {
     let AccountOverride { balance, nonce, code, state, state_diff, move_precompile_to: _ } = change;
     let no_slots = state.is_none() && state_diff.as_ref().is_none_or(BTreeMap::is_empty);

@@ -1,82 +1,82 @@
-//! What a caller asks for.
+//! The request and override types of a call.
 use alloy_eips::{eip2930::AccessList, eip4895::Withdrawal, eip7702::SignedAuthorization};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use std::collections::BTreeMap;
 
-/// A transaction-like question. Everything that is absent gets geth's default.
+/// The parameters of a call. Missing fields take the same defaults as in geth.
 #[derive(Debug, Clone, Default)]
 pub struct CallRequest {
-    /// Sender; the zero address by default.
+    /// The sender. Defaults to the zero address.
     pub from: Option<Address>,
-    /// Callee; `None` creates a contract.
+    /// The callee, or `None` to create a contract.
     pub to: Option<Address>,
-    /// Gas limit; the environment's cap by default and at most.
+    /// The gas limit. The environment's cap is both the default and the maximum.
     pub gas: Option<u64>,
-    /// Wei per gas of a transaction without EIP-1559 fees.
+    /// The legacy gas price, in wei per gas.
     pub gas_price: Option<u128>,
-    /// EIP-1559 fee cap, wei per gas.
+    /// The EIP-1559 fee cap, in wei per gas.
     pub max_fee_per_gas: Option<u128>,
-    /// EIP-1559 tip, wei per gas.
+    /// The EIP-1559 priority fee, in wei per gas.
     pub max_priority_fee_per_gas: Option<u128>,
-    /// EIP-4844 fee cap, wei per blob gas.
+    /// The EIP-4844 fee cap, in wei per blob gas.
     pub max_fee_per_blob_gas: Option<u128>,
-    /// EIP-4844 hashes.
+    /// The EIP-4844 versioned blob hashes.
     pub blob_versioned_hashes: Option<Vec<B256>>,
-    /// Wei sent.
+    /// The value to send, in wei.
     pub value: Option<U256>,
-    /// Call data, or the code that creates a contract.
+    /// The calldata, or the init code of a contract creation.
     pub input: Bytes,
-    /// Nonce; the account's by default. Not checked, but the address of a created contract depends on it.
+    /// The nonce, which defaults to the sender's. It is not checked, but determines the address of a created contract.
     pub nonce: Option<u64>,
-    /// EIP-155 chain id; must be the chain's if given.
+    /// The EIP-155 chain ID. If set, it must match the chain.
     pub chain_id: Option<u64>,
-    /// EIP-2930 list.
+    /// The EIP-2930 access list.
     pub access_list: Option<AccessList>,
-    /// EIP-7702 authorizations.
+    /// The EIP-7702 authorizations.
     pub authorization_list: Option<Vec<SignedAuthorization>>,
 }
 
-/// Accounts that differ from the state.
+/// The account overrides of a call, by address.
 pub type StateOverrides = BTreeMap<Address, AccountOverride>;
 
-/// How one account differs from the state.
+/// The fields of an account to override.
 #[derive(Debug, Clone, Default)]
 pub struct AccountOverride {
-    /// Wei.
+    /// The balance, in wei.
     pub balance: Option<U256>,
-    /// Nonce.
+    /// The nonce.
     pub nonce: Option<u64>,
-    /// Code.
+    /// The code.
     pub code: Option<Bytes>,
-    /// The whole storage: all other slots are zero.
+    /// A replacement for the whole storage. Slots that are not listed are zero.
     pub state: Option<BTreeMap<U256, U256>>,
-    /// Single slots; excluded by `state`.
+    /// Individual slots to replace. It cannot be combined with `state`.
     pub state_diff: Option<BTreeMap<U256, U256>>,
-    /// The precompile at this address answers at another one too.
+    /// The address to which the precompile at this address is moved.
     pub move_precompile_to: Option<Address>,
 }
 
-/// How the block of a call differs from its header.
+/// The header fields to override for a call.
 #[derive(Debug, Clone, Default)]
 pub struct BlockOverrides {
-    /// Block number.
+    /// The block number.
     pub number: Option<U256>,
-    /// Difficulty (before the merge).
+    /// The difficulty (before the merge).
     pub difficulty: Option<U256>,
-    /// Unix seconds.
+    /// The timestamp, in Unix seconds.
     pub time: Option<u64>,
-    /// Gas limit.
+    /// The block gas limit.
     pub gas_limit: Option<u64>,
-    /// Beneficiary.
+    /// The beneficiary.
     pub coinbase: Option<Address>,
-    /// PREVRANDAO.
+    /// The value of `PREVRANDAO`.
     pub random: Option<B256>,
-    /// Wei per gas.
+    /// The base fee, in wei per gas.
     pub base_fee: Option<u64>,
-    /// Wei per blob gas.
+    /// The blob base fee, in wei per blob gas.
     pub blob_base_fee: Option<u128>,
-    /// Parent beacon block root (EIP-4788); only of simulated blocks.
+    /// The parent beacon block root (EIP-4788). Applies only to simulated blocks.
     pub beacon_root: Option<B256>,
-    /// Withdrawals (EIP-4895); only of simulated blocks.
+    /// The withdrawals (EIP-4895). Applies only to simulated blocks.
     pub withdrawals: Option<Vec<Withdrawal>>,
 }

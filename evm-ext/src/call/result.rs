@@ -1,4 +1,5 @@
-//! What a call came to.
+//! The results of calls, and error messages that match geth's.
+use crate::context::Control;
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::Bytes;
 use alloy_sol_types::{Panic, Revert, SolError};
@@ -11,44 +12,49 @@ use revm::{
     primitives::eip3860::MAX_INITCODE_SIZE,
 };
 
-/// How a call ended.
+/// The way in which a call ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallOutcome {
-    /// With this output.
+    /// The call succeeded.
     Success {
-        /// Returned bytes; the code, if a contract was created.
+        /// The returned bytes, or the deployed code of a created contract.
         output: Bytes,
     },
-    /// REVERT with this output.
+    /// The call reverted.
     Revert {
-        /// ABI-encoded reason, usually.
+        /// The revert data, usually an ABI-encoded error.
         output: Bytes,
+        /// Details from the precompile that caused the revert. They are not part of the output or of consensus.
+        diagnostic: Option<String>,
     },
-    /// An exceptional halt, which burns all gas.
+    /// The call halted exceptionally and consumed all of its gas.
     Halt {
-        /// In geth's words, for example `out of gas`.
+        /// The message that geth uses for this halt, for example `out of gas`.
         message: String,
-        /// More gas could have helped.
+        /// Whether the call ran out of gas.
         out_of_gas: bool,
     },
 }
 
-/// A call that was run.
+/// The result of an executed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallResult {
-    /// How it ended.
+    /// The way in which the call ended.
     pub outcome: CallOutcome,
-    /// Gas used after refunds.
+    /// The gas used after refunds.
     pub gas_used: u64,
-    /// Gas used at the highest point, before refunds.
+    /// The gas spent before refunds.
     pub gas_spent: u64,
 }
 
-impl From<ExecutionResult> for CallResult {
-    fn from(result: ExecutionResult) -> Self {
+impl CallResult {
+    /// Converts the result of an execution that ran with `control`.
+    pub(crate) fn new(result: ExecutionResult, control: &Control) -> Self {
         let (gas, outcome) = match result {
             ExecutionResult::Success { gas, output, .. } => (gas, CallOutcome::Success { output: output.into_data() }),
-            ExecutionResult::Revert { gas, output, .. } => (gas, CallOutcome::Revert { output }),
+            ExecutionResult::Revert { gas, output, .. } => {
+                (gas, CallOutcome::Revert { diagnostic: control.diagnostic(&output), output })
+            }
             ExecutionResult::Halt { gas, reason, .. } => {
                 let out_of_gas = matches!(reason, HaltReason::OutOfGas(_));
                 (gas, CallOutcome::Halt { message: halt_message(&reason), out_of_gas })
@@ -58,19 +64,19 @@ impl From<ExecutionResult> for CallResult {
     }
 }
 
-/// Answer of `eth_createAccessList`.
+/// The result of `eth_createAccessList`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccessListResult {
-    /// Addresses and slots, sorted.
+    /// The accessed addresses and slots, sorted.
     pub access_list: AccessList,
-    /// Gas used with that list.
+    /// The gas that the call uses with this access list.
     pub gas_used: u64,
-    /// Why the call failed, if it did.
+    /// The error message, if the call reverted or halted.
     pub error: Option<String>,
 }
 
-/// The text of `Error(string)`, the meaning of `Panic(uint256)`, or an error of a precompile by its name, in a revert's output:
-/// contracts pass errors of precompiles on, but their ABIs do not have them.
+/// Decodes revert data into a message. Supports `Error(string)`, `Panic(uint256)` and the errors of the precompiles,
+/// which contracts propagate without having them in their own ABI.
 pub fn revert_reason(output: &[u8]) -> Option<String> {
     if let Ok(error) = Revert::abi_decode(output) {
         return Some(error.reason);
@@ -78,10 +84,10 @@ pub fn revert_reason(output: &[u8]) -> Option<String> {
     if let Ok(panic) = Panic::abi_decode(output) {
         return Some(panic.as_geth_str().into_owned());
     }
-    crate::trace::precompile_error(output)
+    pervade_contracts::explain_revert(output)
 }
 
-/// An exceptional halt in geth's words.
+/// Returns geth's message for an exceptional halt.
 pub fn halt_message(reason: &HaltReason) -> String {
     match reason {
         HaltReason::OutOfGas(OutOfGasError::MemoryLimit) => "gas uint64 overflow".into(),
@@ -104,7 +110,7 @@ pub fn halt_message(reason: &HaltReason) -> String {
     }
 }
 
-/// Why a call's transaction is invalid, in geth's words.
+/// Returns geth's message for an invalid transaction.
 pub(crate) fn invalid_message(invalid: &InvalidTransaction, tx: &TxEnv, block: &BlockEnv) -> String {
     use InvalidTransaction as Invalid;
     let from = tx.caller;

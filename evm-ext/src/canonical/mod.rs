@@ -1,21 +1,20 @@
-//! What blocks say, in canonical form: for the index that traces assets over contracts and devices.
+//! Extracts observations from executed blocks for the observation index.
 //!
 //! ```text
-//!  block, receipts ──► transactions in order: the call, then its logs in order
-//!                        0x…7103: Observed ─────────────────► as it is
-//!                                 EventBound, CallBound ────► how later logs and calls are read
-//!                        others:  bound? ── its mapping ────► normalize, within what the transaction paid
+//!  block, receipts ──► for each transaction: its calldata, then its logs in order
+//!                        0x…7103: Observed ─────────────────► copied unchanged
+//!                                 EventBound, CallBound ────► update the bindings for later logs and calls
+//!                        other contracts, if bound ─────────► decoded by the mapping, within the budget
 //! ```
 //!
-//! - A pure function of the block, its receipts, earlier bindings, and mappings, which never change. It is not part of
-//!   consensus: nobody votes on what comes out, and nothing that is executed depends on it.
-//! - A log is read through the binding that was in force when it was written; a call through the one before its
-//!   transaction. Only the transaction itself is a call: what contracts call in each other shows in their logs. What reverted
-//!   says nothing.
-//! - The source of what a bound contract says is the contract: its deployer bound it, and only its own code writes its logs.
-//!   So nobody speaks for another's contract, thing or account.
-//! - Bounded: see [`pervade_chainspec::params::CANONICAL_WORK_PER_GAS`] and those beside it. What does not fit, or is not what
-//!   its mapping reads, is left out and named.
+//! - The output is a pure function of the block, its receipts, earlier bindings and the immutable mappings. It is not
+//!   part of consensus, and execution never depends on it.
+//! - A log is decoded with the binding that was in effect when it was emitted. Calldata is decoded with the binding
+//!   from before its transaction. Internal calls and reverted transactions are ignored.
+//! - The source of a bound contract's observations is that contract: its deployer created the binding, and only its own
+//!   code can emit its logs. Nobody can impersonate another contract, thing or account.
+//! - The work is limited by [`pervade_chainspec::params::CANONICAL_WORK_PER_GAS`] and related constants. Items that
+//!   exceed the budget or fail to decode are skipped and reported as [`DecodeFailure`]s.
 mod budget;
 #[cfg(test)]
 mod tests;
@@ -23,94 +22,98 @@ mod tests;
 use alloy_consensus::{Transaction as _, TxReceipt};
 use alloy_primitives::{Address, B256, Bytes, I256, Log};
 use alloy_sol_types::{SolCall, SolEvent};
-use budget::Budget;
+use budget::DecodeBudget;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
-use pervade_semantics::{Error, Format, LeftOut, Observation, Said, ValueKind, abi::event_payload, json};
+use pervade_semantics::{
+    DecodedPayload, Error, Format, Observation, ValueKind, ValueRejected, abi::event_payload, json,
+};
 use pervade_storage::{
-    BindingChange, BlockObservations, ObservationRecord, Origin, Receipt, RecoveredBlock, StorageError, Transaction,
+    BindingChange, BlockObservations, ObservationOrigin, ObservationRecord, Receipt, RecoveredBlock, StorageError,
+    Transaction,
 };
 use std::collections::BTreeMap;
 
-/// What reading a block needs besides the block.
+/// Provides the bindings and mappings that are needed to decode a block.
 pub trait CanonicalContext {
-    /// The mapping that a contract's events or calls were read through before the block; zero or `None`: none.
+    /// Returns the ID of the mapping that was bound to a contract's event or function before the block. Zero and `None`
+    /// both mean that there is no binding.
     ///
     /// # Errors
-    /// The index cannot be read.
+    /// Returns an error if the index cannot be read.
     fn binding(&mut self, contract: &Address, key: &B256) -> Result<Option<B256>, StorageError>;
 
-    /// A mapping.
+    /// Returns the mapping with this ID.
     ///
     /// # Errors
-    /// The state cannot be read.
+    /// Returns an error if the state cannot be read.
     fn mapping(&mut self, id: &B256) -> Result<Option<StoredMapping>, StorageError>;
 }
 
-/// What a block says.
+/// The observations that were extracted from a block.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CanonicalBlock {
-    /// For the index.
-    pub said: BlockObservations,
-    /// What is bound, but cannot be read.
-    pub unread: Vec<Unread>,
+    /// The observations and binding changes to add to the index.
+    pub records: BlockObservations,
+    /// The bound logs and calls that could not be decoded.
+    pub failures: Vec<DecodeFailure>,
 }
 
-/// A log or call that its mapping does not read.
+/// A log or call that its mapping failed to decode, in whole or in part.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unread {
-    /// Position of the transaction in the block.
+pub struct DecodeFailure {
+    /// The index of the transaction in the block.
     pub transaction: u32,
-    /// Position of the log among those of the block; `None` for a call.
+    /// The index of the log in the block, or `None` for a call.
     pub log: Option<u32>,
-    /// The mapping.
+    /// The ID of the mapping.
     pub mapping_id: B256,
-    /// Why not.
+    /// The reason for the failure.
     pub reason: Error,
 }
 
-/// Reads a block.
+/// Extracts the observations and binding changes from a block.
 ///
 /// # Errors
-/// Those of the context.
+/// Returns an error if a lookup in `context` fails.
 pub fn interpret_block(
     block: &RecoveredBlock,
     receipts: &[Receipt],
     context: &mut dyn CanonicalContext,
 ) -> Result<CanonicalBlock, StorageError> {
     let time_ms = block.header().timestamp.saturating_mul(1_000);
-    let mut reader = Reader { context, time_ms, bound: BTreeMap::new(), out: CanonicalBlock::default() };
+    let mut decoder = BlockDecoder { context, time_ms, bound: BTreeMap::new(), out: CanonicalBlock::default() };
     let (mut first_log, mut gas_before) = (0u32, 0u64);
     let transactions = block.block.body.transactions.iter().zip(&block.senders).zip(receipts).zip(0u32..);
     for (((transaction, sender), receipt), index) in transactions {
         let gas_used = receipt.cumulative_gas_used.saturating_sub(gas_before);
         gas_before = receipt.cumulative_gas_used;
         if receipt.status() {
-            let place = Place { index, first_log, gas_used };
-            reader.transaction(transaction, *sender, receipt, place)?;
+            let position_in_block = TransactionPosition { index, first_log, gas_used };
+            decoder.transaction(transaction, *sender, receipt, position_in_block)?;
         }
         first_log = first_log.saturating_add(u32::try_from(receipt.logs.len()).unwrap_or(u32::MAX));
     }
-    Ok(reader.out)
+    Ok(decoder.out)
 }
 
-/// Only the changes of bindings that receipts of a block make: what later blocks need of it.
+/// Returns only the binding changes in a block's receipts, which is all that decoding later blocks requires.
 pub fn bindings_of(receipts: &[Receipt]) -> Vec<BindingChange> {
     let logs = receipts.iter().flat_map(|receipt| &receipt.logs).zip(0u32..);
     logs.filter_map(|(log, position)| binding_change(log, position)).collect()
 }
 
-/// Topics of the logs that change bindings.
+/// Returns the topics of the events that change bindings.
 pub fn binding_topics() -> [B256; 2] {
     [ISemantics::EventBound::SIGNATURE_HASH, ISemantics::CallBound::SIGNATURE_HASH]
 }
 
-/// The value of an observation as JSON for people and tools: a number with all its digits, text, a truth value, bytes as `0x` and
-/// digits, or an object with `latitude` and `longitude` in degrees.
+/// Formats the value of an observation as JSON: a number with full precision, a string, a boolean, `0x`-prefixed hex
+/// for bytes, or an object with `latitude` and `longitude` in degrees.
 pub fn value_json(record: &ObservationRecord) -> String {
     let kind = ValueKind::ALL.get(usize::from(record.kind)).copied();
-    let said = Observation {
+    let observation = Observation {
         subject: record.subject,
         property: record.property,
         kind: kind.unwrap_or(ValueKind::Bytes),
@@ -120,76 +123,76 @@ pub fn value_json(record: &ObservationRecord) -> String {
         unit: record.unit.clone(),
         time_ms: record.time_ms,
     };
-    said.to_value("").get("value").map_or_else(|| "null".to_owned(), json::write)
+    observation.to_value("").get("value").map_or_else(|| "null".to_owned(), json::write)
 }
 
-/// Where a transaction stands, and what it paid.
+/// The position of a transaction in its block, and the gas that it used.
 #[derive(Clone, Copy)]
-struct Place {
+struct TransactionPosition {
     index: u32,
     first_log: u32,
     gas_used: u64,
 }
 
-struct Reader<'a> {
+struct BlockDecoder<'a> {
     context: &'a mut dyn CanonicalContext,
     time_ms: u64,
-    /// Bindings in force, as far as they were asked for or have changed; zero for none.
+    /// The current bindings that have been looked up or changed so far. Zero means unbound.
     bound: BTreeMap<(Address, B256), B256>,
     out: CanonicalBlock,
 }
 
-/// A log or call with what it is read through.
-struct Item<'a> {
-    origin: Origin,
+/// A log or call, with the mapping that decodes it.
+struct BoundItem<'a> {
+    origin: ObservationOrigin,
     log: Option<u32>,
     source: B256,
     subject: B256,
     mapping_id: B256,
-    form: Format,
-    payload: Payload<'a>,
+    format: Format,
+    payload: ItemPayload<'a>,
 }
 
-enum Payload<'a> {
+enum ItemPayload<'a> {
     Log(&'a Log),
     Input(Bytes),
 }
 
-impl Reader<'_> {
+impl BlockDecoder<'_> {
     fn transaction(
         &mut self,
         transaction: &Transaction,
         sender: Address,
         receipt: &Receipt,
-        place: Place,
+        position_in_block: TransactionPosition,
     ) -> Result<(), StorageError> {
         let mut items = Vec::new();
         items.extend(self.call(transaction, sender)?);
         let mut observed = Vec::new();
-        for (log, position) in receipt.logs.iter().zip(place.first_log..) {
+        for (log, position) in receipt.logs.iter().zip(position_in_block.first_log..) {
             if let Some(change) = binding_change(log, position) {
                 self.bound.insert((change.contract, change.key), change.mapping_id);
-                self.out.said.bindings.push(change);
-            } else if let Some(record) = recorded(log, position, place.index) {
+                self.out.records.bindings.push(change);
+            } else if let Some(record) = recorded(log, position, position_in_block.index) {
                 observed.push((items.len(), record));
             } else {
                 items.extend(self.event(log, position)?);
             }
         }
-        let mut budget = Budget::new(place.gas_used, items.len());
+        let mut budget = DecodeBudget::new(position_in_block.gas_used, items.len());
         let mut observed = observed.into_iter().peekable();
         for (index, item) in items.iter().enumerate() {
             while let Some((_, record)) = observed.next_if(|(before, _)| *before <= index) {
-                self.out.said.observations.push(record);
+                self.out.records.observations.push(record);
             }
-            self.item(item, place.index, &mut budget)?;
+            self.item(item, position_in_block.index, &mut budget)?;
         }
-        self.out.said.observations.extend(observed.map(|(_, record)| record));
+        self.out.records.observations.extend(observed.map(|(_, record)| record));
         Ok(())
     }
 
-    /// The transaction as a call of a bound function, or as a translation.
-    fn call(&mut self, transaction: &Transaction, sender: Address) -> Result<Option<Item<'static>>, StorageError> {
+    /// Returns the transaction as an item if it calls a bound function or `ISemantics.translate`.
+    fn call(&mut self, transaction: &Transaction, sender: Address) -> Result<Option<BoundItem<'static>>, StorageError> {
         let (Some(to), input) = (transaction.to(), transaction.input()) else { return Ok(None) };
         let Some(selector) = input.first_chunk::<4>() else { return Ok(None) };
         if to == SEMANTICS_ADDRESS {
@@ -197,14 +200,14 @@ impl Reader<'_> {
         }
         let Some(mapping_id) = self.binding(to, B256::right_padding_from(selector))? else { return Ok(None) };
         let source = to.into_word();
-        Ok(Some(Item {
-            origin: Origin::Call,
+        Ok(Some(BoundItem {
+            origin: ObservationOrigin::Call,
             log: None,
             source,
             subject: source,
             mapping_id,
-            form: Format::AbiCall,
-            payload: Payload::Input(input.clone()),
+            format: Format::AbiCall,
+            payload: ItemPayload::Input(input.clone()),
         }))
     }
 
@@ -213,36 +216,36 @@ impl Reader<'_> {
         selector: &[u8; 4],
         input: &Bytes,
         sender: Address,
-    ) -> Result<Option<Item<'static>>, StorageError> {
+    ) -> Result<Option<BoundItem<'static>>, StorageError> {
         if *selector != ISemantics::translateCall::SELECTOR {
             return Ok(None);
         }
-        // It succeeded, so it decodes.
+        // The transaction succeeded, so its calldata is valid.
         let Ok(call) = ISemantics::translateCall::abi_decode(input) else { return Ok(None) };
         let Some(stored) = self.context.mapping(&call.from)? else { return Ok(None) };
-        Ok(Some(Item {
-            origin: Origin::Translation,
+        Ok(Some(BoundItem {
+            origin: ObservationOrigin::Translation,
             log: None,
             source: sender.into_word(),
             subject: call.subject,
             mapping_id: call.from,
-            form: stored.mapping.format(),
-            payload: Payload::Input(call.payload),
+            format: stored.mapping.format(),
+            payload: ItemPayload::Input(call.payload),
         }))
     }
 
-    fn event<'l>(&mut self, log: &'l Log, position: u32) -> Result<Option<Item<'l>>, StorageError> {
+    fn event<'l>(&mut self, log: &'l Log, position: u32) -> Result<Option<BoundItem<'l>>, StorageError> {
         let Some(topic0) = log.topics().first() else { return Ok(None) };
         let Some(mapping_id) = self.binding(log.address, *topic0)? else { return Ok(None) };
         let source = log.address.into_word();
-        Ok(Some(Item {
-            origin: Origin::Event,
+        Ok(Some(BoundItem {
+            origin: ObservationOrigin::Event,
             log: Some(position),
             source,
             subject: source,
             mapping_id,
-            form: Format::AbiEvent,
-            payload: Payload::Log(log),
+            format: Format::AbiEvent,
+            payload: ItemPayload::Log(log),
         }))
     }
 
@@ -258,48 +261,55 @@ impl Reader<'_> {
         Ok(Some(mapping).filter(|mapping| !mapping.is_zero()))
     }
 
-    fn item(&mut self, item: &Item<'_>, transaction: u32, budget: &mut Budget) -> Result<(), StorageError> {
+    fn item(&mut self, item: &BoundItem<'_>, transaction: u32, budget: &mut DecodeBudget) -> Result<(), StorageError> {
         let Some(stored) = self.context.mapping(&item.mapping_id)? else { return Ok(()) };
         let read = self.read(item, &stored, budget);
         budget.end_item();
         match read {
-            Ok(said) => {
+            Ok(decoded) => {
                 let (log, source, mapping_id) = (item.log, item.source, item.mapping_id);
-                self.out.said.observations.extend(
-                    said.observations
+                self.out.records.observations.extend(
+                    decoded
+                        .observations
                         .into_iter()
-                        .map(|found| canonical_record(item.origin, (transaction, log), source, mapping_id, found)),
+                        .map(|found| canonical_record(item.origin, transaction, log, source, mapping_id, found)),
                 );
-                let unread = |left: LeftOut| Unread { transaction, log, mapping_id, reason: left.reason };
-                self.out.unread.extend(said.left_out.into_iter().map(unread));
+                let failure =
+                    |rejected: ValueRejected| DecodeFailure { transaction, log, mapping_id, reason: rejected.reason };
+                self.out.failures.extend(decoded.rejected.into_iter().map(failure));
             }
             Err(reason) => {
                 let (log, mapping_id) = (item.log, item.mapping_id);
-                self.out.unread.push(Unread { transaction, log, mapping_id, reason });
+                self.out.failures.push(DecodeFailure { transaction, log, mapping_id, reason });
             }
         }
         Ok(())
     }
 
-    fn read(&self, item: &Item<'_>, stored: &StoredMapping, budget: &mut Budget) -> Result<Said, Error> {
-        budget.begin_item();
+    fn read(
+        &self,
+        item: &BoundItem<'_>,
+        stored: &StoredMapping,
+        budget: &mut DecodeBudget,
+    ) -> Result<DecodedPayload, Error> {
+        budget.start_item();
         budget.load(item.mapping_id, stored.program_bytes)?;
-        if stored.mapping.format() != item.form {
+        if stored.mapping.format() != item.format {
             return Err(Error::NoValue);
         }
-        let said = match &item.payload {
-            Payload::Log(log) => {
+        let decoded = match &item.payload {
+            ItemPayload::Log(log) => {
                 let payload = event_payload(log.topics(), &log.data.data);
                 stored.mapping.read(item.subject, &payload, self.time_ms, budget)?
             }
-            Payload::Input(input) => stored.mapping.read(item.subject, input, self.time_ms, budget)?,
+            ItemPayload::Input(input) => stored.mapping.read(item.subject, input, self.time_ms, budget)?,
         };
-        budget.keep(said.observations.len())?;
-        Ok(said)
+        budget.charge_observations(decoded.observations.len())?;
+        Ok(decoded)
     }
 }
 
-/// What a log of the precompile changes.
+/// Returns the binding change in a log, if it is an `EventBound` or `CallBound` event of the precompile.
 fn binding_change(log: &Log, position: u32) -> Option<BindingChange> {
     if log.address != SEMANTICS_ADDRESS {
         return None;
@@ -318,51 +328,52 @@ fn binding_change(log: &Log, position: u32) -> Option<BindingChange> {
     None
 }
 
-/// What the precompile says that somebody said.
+/// Returns the observation in a log, if it is an `Observed` event of the precompile.
 fn recorded(log: &Log, position: u32, transaction: u32) -> Option<ObservationRecord> {
     if log.address != SEMANTICS_ADDRESS || log.topics().first() != Some(&ISemantics::Observed::SIGNATURE_HASH) {
         return None;
     }
     let event = ISemantics::Observed::decode_log(log).ok()?;
-    let said = &event.observation;
+    let observation = &event.observation;
     Some(ObservationRecord {
-        origin: Origin::Observed,
+        origin: ObservationOrigin::Observed,
         transaction,
         log: Some(position),
         source: event.source,
         mapping_id: event.mappingId,
         subject: event.subject,
         property: event.property,
-        kind: said.kind as u8,
-        number: said.number.into_raw(),
-        exponent: said.exponent,
-        time_ms: said.timeMs,
-        unit: said.unit.clone(),
-        data: said.data.clone(),
+        kind: observation.kind as u8,
+        number: observation.number.into_raw(),
+        exponent: observation.exponent,
+        time_ms: observation.timeMs,
+        unit: observation.unit.clone(),
+        data: observation.data.clone(),
     })
 }
 
 fn canonical_record(
-    origin: Origin,
-    (transaction, log): (u32, Option<u32>),
+    origin: ObservationOrigin,
+    transaction: u32,
+    log: Option<u32>,
     source: B256,
     mapping_id: B256,
-    said: Observation,
+    observation: Observation,
 ) -> ObservationRecord {
-    let kind = ValueKind::ALL.iter().zip(0u8..).find(|(kind, _)| **kind == said.kind);
+    let kind = ValueKind::ALL.iter().zip(0u8..).find(|(kind, _)| **kind == observation.kind);
     ObservationRecord {
         origin,
         transaction,
         log,
         source,
         mapping_id,
-        subject: said.subject,
-        property: said.property,
+        subject: observation.subject,
+        property: observation.property,
         kind: kind.map_or(0, |(_, number)| number),
-        number: said.number.into_raw(),
-        exponent: said.exponent,
-        time_ms: said.time_ms,
-        unit: said.unit,
-        data: said.data.into(),
+        number: observation.number.into_raw(),
+        exponent: observation.exponent,
+        time_ms: observation.time_ms,
+        unit: observation.unit,
+        data: observation.data.into(),
     }
 }

@@ -1,18 +1,18 @@
-//! Difficulty of proof-of-work blocks (Yellow Paper; EIP-2, EIP-100, and the bomb's delays).
+//! The difficulty of proof-of-work blocks (Yellow Paper, EIP-2, EIP-100 and the difficulty bomb delays).
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks};
 use alloy_primitives::U256;
 use pervade_chainspec::BlockForks;
 
-/// No block is easier.
+/// The minimum difficulty of a block.
 const DIFFICULTY_MIN: u64 = 131_072;
-/// A step is the parent's difficulty divided by 2048: shifted by so many bits.
+/// The shift that divides the parent's difficulty by 2048, which gives one adjustment step.
 const STEP_SHIFT: usize = 11;
-/// Most steps down.
+/// The maximum number of downward steps.
 const STEPS_DOWN_MAX: u64 = 99;
-/// Blocks in which the bomb doubles.
+/// The number of blocks after which the difficulty bomb doubles.
 const BOMB_PERIOD_BLOCKS: u64 = 100_000;
-/// From which fork on the bomb counts from which block, newest first (EIP-649, 1234, 2384, 3554, 4345, 5133).
+/// The bomb delay of each fork in blocks, newest first (EIP-649, 1234, 2384, 3554, 4345, 5133).
 const BOMB_DELAYS: [(EthereumHardfork, u64); 6] = [
     (EthereumHardfork::GrayGlacier, 11_400_000),
     (EthereumHardfork::ArrowGlacier, 10_700_000),
@@ -22,12 +22,12 @@ const BOMB_DELAYS: [(EthereumHardfork, u64); 6] = [
     (EthereumHardfork::Byzantium, 3_000_000),
 ];
 
-/// Difficulty that a block must have. `forks` are the block's, `timestamp` too.
+/// Returns the required difficulty of the block with these forks and this timestamp.
 pub(super) fn difficulty(parent: &Header, forks: &BlockForks<'_>, timestamp: u64) -> U256 {
     let active =
         |fork| forks.ethereum_fork_activation(fork).active_at_timestamp_or_number(forks.timestamp, forks.number);
     let elapsed = timestamp.saturating_sub(parent.timestamp);
-    // Steps up (at most two) and steps down: only their difference counts.
+    // The adjustment is the difference between the upward steps (at most two) and the downward steps.
     let (up, down) = if active(EthereumHardfork::Byzantium) {
         let up = if parent.ommers_hash == EMPTY_OMMER_ROOT_HASH { 1 } else { 2 };
         (up, elapsed / 9)
@@ -49,7 +49,7 @@ pub(super) fn difficulty(parent: &Header, forks: &BlockForks<'_>, timestamp: u64
     moved.max(U256::from(DIFFICULTY_MIN)).saturating_add(bomb(parent.number, delay))
 }
 
-/// The bomb: two to the number of periods, less two.
+/// Returns the difficulty bomb, `2^(periods - 2)`.
 fn bomb(parent_number: u64, delay: u64) -> U256 {
     let number = parent_number.saturating_add(1).saturating_sub(delay);
     let exponent = (number / BOMB_PERIOD_BLOCKS).checked_sub(2).and_then(|exponent| usize::try_from(exponent).ok());
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bomb_doubles_every_hundred_thousand_blocks() {
+    fn bomb_doubles_every_hundred_thousand_blocks() {
         assert_eq!(bomb(199_998, 0), U256::ZERO);
         assert_eq!(bomb(199_999, 0), U256::from(1));
         assert_eq!(bomb(399_999, 0), U256::from(4));

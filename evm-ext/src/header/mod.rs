@@ -1,10 +1,10 @@
-//! Rules that a block keeps without being executed: header against parent, body against header.
+//! Block validation without execution: the header against its parent, and the body against the header.
 mod difficulty;
 mod governed;
 mod ommers;
 mod rules;
 
-pub(crate) use governed::{Governed, check_governed, governed};
+pub(crate) use governed::{GovernedFields, check_governed, governed};
 
 use crate::{BlockError, admission::check_transaction_form, roots};
 use alloy_consensus::{Header, Transaction as _, proofs::calculate_ommers_root};
@@ -14,15 +14,15 @@ use alloy_rlp::Encodable;
 use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_storage::{RecoveredBlock, Storage};
 
-/// Bytes of a block in RLP (EIP-7934: 10 MiB less 2 MiB for the consensus layer).
+/// The maximum size of an RLP-encoded block (EIP-7934: 10 MiB minus 2 MiB for the consensus layer).
 pub(crate) const BLOCK_RLP_BYTES_MAX: usize = 8 << 20;
 
-/// Checks header and body (Ethereum's rules without seals, and Pervade's where the chain is one).
-/// `storage` is asked for ancestors of ommers only.
+/// Validates a block's header and body against Ethereum's rules, except for the seal, and against Pervade's rules on a
+/// Pervade chain. `storage` is only used to look up the ancestors of ommers.
 ///
 /// # Errors
-/// [`BlockError::Invalid`] names the field that breaks a rule, [`BlockError::Transaction`] the transaction whose form
-/// is not allowed yet.
+/// Returns [`BlockError::Invalid`] if a field violates a rule, and [`BlockError::Transaction`] if the fork does not
+/// support a transaction.
 pub fn validate_block(
     spec: &ChainSpec,
     parent: &Header,
@@ -36,13 +36,13 @@ pub fn validate_block(
     let forks = spec.forks_at(header.number, header.timestamp, merged);
     check_body(spec, block, &forks)?;
     if merged && !block.block.body.ommers.is_empty() {
-        return invalid("ommers", "there are none after the merge".into());
+        return invalid("ommers", "must be empty after the merge".into());
     }
     ommers::check_ommers(spec, block, storage)
 }
 
-/// Whether a block whose parent has this total difficulty is one of proof of stake (EIP-3675), or of Pervade's
-/// consensus.
+/// Returns whether post-merge rules apply to a block whose parent has this total difficulty (EIP-3675). They always do
+/// on a Pervade chain.
 pub fn is_merged_after(spec: &ChainSpec, parent_total_difficulty: U256) -> bool {
     spec.pervade().is_some() || spec.terminal_total_difficulty().is_some_and(|ttd| parent_total_difficulty >= ttd)
 }
@@ -68,13 +68,13 @@ fn check_body(spec: &ChainSpec, block: &RecoveredBlock, forks: &BlockForks<'_>) 
         let blob_gas = body.transactions.iter().filter_map(|transaction| transaction.blob_gas_used());
         let used = blob_gas.fold(0u64, u64::saturating_add);
         if used != stated {
-            return invalid("blobGasUsed", format!("{stated}, the transactions use {used}"));
+            return invalid("blobGasUsed", format!("is {stated}, but the transactions use {used}"));
         }
     }
     if forks.merged && forks.is_osaka_active_at_timestamp(forks.timestamp) {
         let bytes = block.block.length();
         if bytes > BLOCK_RLP_BYTES_MAX {
-            return invalid("size", format!("{bytes} bytes in RLP, at most {BLOCK_RLP_BYTES_MAX}"));
+            return invalid("size", format!("{bytes} RLP bytes exceed the limit of {BLOCK_RLP_BYTES_MAX}"));
         }
     }
     Ok(())

@@ -6,9 +6,9 @@ use alloy_primitives::{B256, map::B256Set};
 use pervade_chainspec::ChainSpec;
 use pervade_storage::{RecoveredBlock, Storage};
 
-/// Ommers of one block.
+/// The maximum number of ommers in a block.
 const OMMERS_MAX: usize = 2;
-/// Generations back to which an ommer's parent may lie, and in which it must not have been included already.
+/// The number of ancestors that are searched for an ommer's parent and for earlier inclusions of the ommer.
 const GENERATIONS_MAX: u64 = 7;
 
 /// Checks the ommers of a proof-of-work block.
@@ -18,9 +18,9 @@ pub(super) fn check_ommers(spec: &ChainSpec, block: &RecoveredBlock, storage: &S
         return Ok(());
     }
     if ommers.len() > OMMERS_MAX {
-        return invalid("ommers", format!("{} ommers, at most {OMMERS_MAX}", ommers.len()));
+        return invalid("ommers", format!("{} ommers exceed the limit of {OMMERS_MAX}", ommers.len()));
     }
-    let (ancestors, mut known) = family(block, storage)?;
+    let (ancestors, mut known) = recent_ancestors(block, storage)?;
     for ommer in ommers {
         let hash = ommer.hash_slow();
         if !known.insert(hash) {
@@ -28,15 +28,15 @@ pub(super) fn check_ommers(spec: &ChainSpec, block: &RecoveredBlock, storage: &S
         }
         let parent = ancestors.iter().find(|(ancestor, _)| *ancestor == ommer.parent_hash);
         let Some((_, parent)) = parent.filter(|(ancestor, _)| *ancestor != block.header().parent_hash) else {
-            return invalid("ommers", format!("{hash} is no child of an ancestor that is near enough"));
+            return invalid("ommers", format!("{hash} is not the child of a recent ancestor"));
         };
         check_child(spec, parent, ommer, false)?;
     }
     Ok(())
 }
 
-/// Headers of the nearest ancestors, and the hashes of them and of their ommers.
-fn family(block: &RecoveredBlock, storage: &Storage) -> Result<(Vec<(B256, Header)>, B256Set), BlockError> {
+/// Returns the headers of the recent ancestors, and the hashes of the block, those ancestors and their ommers.
+fn recent_ancestors(block: &RecoveredBlock, storage: &Storage) -> Result<(Vec<(B256, Header)>, B256Set), BlockError> {
     let mut ancestors = Vec::new();
     let mut known = B256Set::default();
     known.insert(block.hash);

@@ -1,4 +1,4 @@
-//! Rules of a header against its parent's.
+//! Validates a header against its parent.
 use super::{difficulty::difficulty, invalid};
 use crate::BlockError;
 use alloy_consensus::{EMPTY_OMMER_ROOT_HASH, Header};
@@ -7,33 +7,33 @@ use alloy_hardforks::{EthereumHardfork, EthereumHardforks};
 use alloy_primitives::{B64, B256, Bytes, keccak256};
 use pervade_chainspec::{BlockForks, ChainSpec};
 
-/// Bytes that a header may carry (Yellow Paper).
+/// The maximum size of a header's extra data (Yellow Paper).
 const EXTRA_DATA_BYTES_MAX: usize = 32;
-/// Lowest gas limit (Yellow Paper).
+/// The minimum block gas limit (Yellow Paper).
 const GAS_LIMIT_MIN: u64 = 5_000;
-/// Highest gas limit (EIP-1985).
+/// The maximum block gas limit (EIP-1985).
 const GAS_LIMIT_MAX: u64 = i64::MAX as u64;
-/// The gas limit moves by less than its parent's divided by this.
+/// The gas limit must change by less than the parent's gas limit divided by this number.
 const GAS_LIMIT_BOUND_DIVISOR: u64 = 1024;
-/// At London the gas limit doubles, so that the target stays what the limit was (EIP-1559).
+/// The factor by which the gas limit grows at London, so that the new target equals the old limit (EIP-1559).
 const ELASTICITY: u64 = 2;
-/// Extra data of the first blocks after the DAO fork (EIP-779).
+/// The required extra data of the first blocks of the DAO fork (EIP-779).
 const DAO_EXTRA_DATA: &[u8] = b"dao-hard-fork";
-/// Number of these blocks.
+/// The number of blocks that must have [`DAO_EXTRA_DATA`].
 const DAO_EXTRA_BLOCKS: u64 = 10;
 
-/// Checks a header against its parent's. `merged`: it is a block of proof of stake, or of Pervade's consensus.
+/// Checks a header against its parent. `merged` is whether post-merge rules apply to the block.
 pub(super) fn check_child(spec: &ChainSpec, parent: &Header, header: &Header, merged: bool) -> Result<(), BlockError> {
     let forks = spec.forks_at(header.number, header.timestamp, merged);
     if parent.number.checked_add(1) != Some(header.number) {
-        return invalid("number", format!("{}, its parent's is {}", header.number, parent.number));
+        return invalid("number", format!("{} does not follow the parent's {}", header.number, parent.number));
     }
     if header.gas_used > header.gas_limit {
         return invalid("gasUsed", format!("{} exceeds the gas limit {}", header.gas_used, header.gas_limit));
     }
     if header.extra_data.len() > EXTRA_DATA_BYTES_MAX {
         let bytes = header.extra_data.len();
-        return invalid("extraData", format!("{bytes} bytes, at most {EXTRA_DATA_BYTES_MAX}"));
+        return invalid("extraData", format!("{bytes} bytes exceed the limit of {EXTRA_DATA_BYTES_MAX}"));
     }
     if spec.pervade().is_some() {
         check_pervade(parent, header)?;
@@ -85,8 +85,8 @@ fn check_gas_limit(parent: &Header, header: &Header, forks: &BlockForks<'_>) -> 
     Ok(())
 }
 
-/// Where Pervade's headers differ from Ethereum's: equal timestamps, no randomness and no beacon chain. Gas limit and
-/// extra data follow from the state: [`super::check_governed`].
+/// Checks the rules in which Pervade differs from Ethereum: a block may have its parent's timestamp, and there is no
+/// randomness, beacon chain or blob gas. [`super::check_governed`] checks the gas limit and extra data.
 fn check_pervade(parent: &Header, header: &Header) -> Result<(), BlockError> {
     if header.timestamp < parent.timestamp {
         return invalid("timestamp", format!("{} is before the parent's {}", header.timestamp, parent.timestamp));
@@ -103,7 +103,7 @@ fn check_pervade(parent: &Header, header: &Header) -> Result<(), BlockError> {
     Ok(())
 }
 
-/// Constants of a header without proof of work (EIP-3675).
+/// Checks the fields that are constant after the merge (EIP-3675).
 fn check_proof_of_stake(header: &Header) -> Result<(), BlockError> {
     if !header.difficulty.is_zero() {
         return invalid("difficulty", format!("{}, must be zero after the merge", header.difficulty));
@@ -112,7 +112,7 @@ fn check_proof_of_stake(header: &Header) -> Result<(), BlockError> {
         return invalid("nonce", format!("{}, must be zero after the merge", header.nonce));
     }
     if header.ommers_hash != EMPTY_OMMER_ROOT_HASH {
-        return invalid("sha3Uncles", "there are no ommers after the merge".into());
+        return invalid("sha3Uncles", "must be the hash of an empty list after the merge".into());
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ fn check_fees(spec: &ChainSpec, parent: &Header, header: &Header, forks: &BlockF
     Ok(())
 }
 
-/// Each field stands in the header from its fork on, and not before.
+/// Checks that the header has exactly the optional fields that its fork defines.
 fn check_presence(header: &Header, forks: &BlockForks<'_>) -> Result<(), BlockError> {
     let time = forks.timestamp;
     let shanghai = forks.merged && forks.is_shanghai_active_at_timestamp(time);

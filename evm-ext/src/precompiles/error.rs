@@ -1,4 +1,4 @@
-//! Failed reads on their way through the precompiles, which do not know what a state is kept in.
+//! Passes state errors through the precompiles, which do not depend on the storage crate.
 use crate::state::StateError;
 use pervade_precompiles::PrecompileError;
 use pervade_storage::StorageError;
@@ -10,10 +10,10 @@ impl From<StateError> for PrecompileError {
     }
 }
 
-/// The error that one of this crate's hosts gave.
+/// Recovers the [`StateError`] that a host boxed into a [`PrecompileError`].
 pub(crate) fn state_error(error: Box<dyn Error + Send + Sync>) -> StateError {
     match error.downcast::<StateError>() {
         Ok(error) => *error,
-        Err(error) => StateError(StorageError::Damaged { column: "slots", reason: error.to_string() }),
+        Err(error) => StateError(StorageError::Corrupt { column: "slots", reason: error.to_string() }),
     }
 }

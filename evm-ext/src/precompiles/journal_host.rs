@@ -1,6 +1,7 @@
-//! [`JournalHost`]: the host of a call inside a transaction. Metered, and undone by a revert.
+//! [`JournalHost`]: the host for precompile calls inside a transaction. It charges gas, and a revert undoes its writes.
 use crate::{context::PervadeContext, state::StateError};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, Log, LogData, U256};
+use pervade_contracts::IPrecompile;
 use pervade_precompiles::{PrecompileError, PrecompileHost, prices};
 use pervade_storage::StateReader;
 use revm::{
@@ -8,7 +9,7 @@ use revm::{
     interpreter::Gas,
 };
 
-/// Price of a log before topics and data (Yellow Paper, G_log).
+/// The base cost of a log, excluding topics and data (Yellow Paper, G_log).
 const LOG_GAS: u64 = 375;
 
 pub(super) struct JournalHost<'a, R: StateReader> {
@@ -57,7 +58,7 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
     }
 
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError> {
-        // EIP-2200: no write with only a call's stipend.
+        // EIP-2200: a write fails if no more than the call stipend is left.
         if self.gas.remaining() <= self.context.cfg.gas_params().call_stipend() {
             return Err(PrecompileError::OutOfGas);
         }
@@ -107,7 +108,7 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         }
         match self.context.journal_mut().transfer(from, to, wei).map_err(PrecompileError::from)? {
             None => Ok(()),
-            Some(error) => Err(PrecompileError::reason(format!("transfer refused: {error:?}"))),
+            Some(error) => Err(PrecompileError::with_diagnostic(&IPrecompile::TransferFailed {}, format!("{error:?}"))),
         }
     }
 

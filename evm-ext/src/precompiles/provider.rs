@@ -1,8 +1,8 @@
-//! What revm asks for: Ethereum's precompiles of the fork, then this project's own.
+//! The precompile provider for revm, which combines the fork's Ethereum precompiles with Pervade's.
 use super::{journal_host::JournalHost, state_error};
 use crate::{
     context::PervadeContext,
-    questions::governance::fork_time_in,
+    queries::governance::fork_time_in,
     state::{BlockState, StateError},
 };
 use alloy_primitives::{Address, Bytes};
@@ -17,16 +17,16 @@ use revm::{
 };
 use std::{fmt, sync::Arc};
 
-/// This project's precompiles that are active in a block.
+/// The Pervade precompiles that are active in a block.
 #[derive(Clone, Default)]
 pub struct PrecompileSet {
-    /// `None`: not a chain of ours, and no precompiles.
+    /// The chain's configuration, or `None` if this is not a Pervade chain and the set is empty.
     chain: Option<Arc<PervadeConfig>>,
     by_address: Vec<(Address, &'static dyn Precompile)>,
 }
 
 impl PrecompileSet {
-    /// A set of these on a chain with these settings.
+    /// Creates a set of the given precompiles for a chain with this configuration.
     pub fn new(
         chain: Arc<PervadeConfig>,
         precompiles: impl IntoIterator<Item = (Address, &'static dyn Precompile)>,
@@ -34,8 +34,8 @@ impl PrecompileSet {
         Self { chain: Some(chain), by_address: precompiles.into_iter().collect() }
     }
 
-    /// Those of a chain that are active in a block: what is implemented, from when genesis or a vote says. `state` is
-    /// that of the block.
+    /// Returns the precompiles that the genesis file or a governance vote has activated by this block. `state` is the
+    /// block's state.
     pub(crate) fn active<R: StateReader>(
         spec: &ChainSpec,
         forks: &BlockForks<'_>,
@@ -74,14 +74,14 @@ impl fmt::Debug for PrecompileSet {
     }
 }
 
-/// See the module.
+/// Dispatches calls to the Ethereum and Pervade precompiles.
 #[derive(Debug, Clone)]
 pub struct Precompiles {
     ethereum: EthPrecompiles,
     own: PrecompileSet,
-    /// Answer at another address instead, or nowhere (state overrides of calls).
+    /// The precompiles that state overrides have moved to another address, or disabled (`None`).
     moved: Vec<(Address, Option<Address>)>,
-    /// All addresses; kept only if there are more than Ethereum's.
+    /// The addresses of all precompiles, or `None` if there are only Ethereum's.
     warm: Option<AddressSet>,
 }
 
@@ -92,7 +92,7 @@ impl Precompiles {
         precompiles
     }
 
-    /// Lets the precompile at `from` answer at `to` instead. False if there is none.
+    /// Moves the precompile at `from` to `to`. Returns `false` if `from` is not a precompile.
     pub(crate) fn relocate(&mut self, from: Address, to: Address) -> bool {
         let known = self.ethereum.contains(&from) || self.own.get(from).is_some();
         if known {
@@ -101,15 +101,15 @@ impl Precompiles {
         known
     }
 
-    /// Lets an account be what its override says. One of Ethereum's precompiles whose account is overridden in any way
-    /// answers no more, as in geth; of this project's, whose accounts have storage, only one that gets other code.
-    pub(crate) fn give_way(&mut self, address: Address, has_code: bool) {
+    /// Disables a precompile whose account is overridden. As in geth, any override disables an Ethereum precompile. A
+    /// Pervade precompile has storage that callers may want to override, so only a code override disables it.
+    pub(crate) fn disable_if_overridden(&mut self, address: Address, has_code: bool) {
         if self.ethereum.contains(&address) || (has_code && self.own.get(address).is_some()) {
             self.moved.push((address, None));
         }
     }
 
-    /// Whether one of our own answers at an address.
+    /// Returns whether a Pervade precompile is active at this address.
     pub(crate) fn is_active(&self, address: Address) -> bool {
         self.own.get(address).is_some()
     }
@@ -119,7 +119,7 @@ impl Precompiles {
             self.warm = None;
             return;
         }
-        // A precompile that was moved stays warm where it was, and is not where it is, as in geth.
+        // As in geth, a moved precompile stays warm at its old address and is cold at its new one.
         let mut warm = self.ethereum.warm_addresses().clone();
         warm.extend(self.own.addresses());
         self.warm = Some(warm);
@@ -147,14 +147,14 @@ impl<R: StateReader> PrecompileProvider<PervadeContext<R>> for Precompiles {
             return self.ethereum.run(context, inputs);
         }
         let mut address = inputs.bytecode_address;
-        // Of several that were moved to one address, the last one answers.
+        // If several precompiles were moved to the same address, the last one wins.
         if let Some((from, _)) = self.moved.iter().rev().find(|(_, to)| *to == Some(address)) {
             address = *from;
         } else if self.moved.iter().any(|(from, _)| *from == address) {
             return Ok(None);
         }
         match self.own.get(address) {
-            Some((chain, precompile)) => run_own(chain, address, precompile, context, inputs).map(Some),
+            Some((chain, precompile)) => run_pervade_precompile(chain, address, precompile, context, inputs).map(Some),
             None if address == inputs.bytecode_address => self.ethereum.run(context, inputs),
             None => {
                 let inputs = CallInputs { bytecode_address: address, ..inputs.clone() };
@@ -168,14 +168,14 @@ impl<R: StateReader> PrecompileProvider<PervadeContext<R>> for Precompiles {
     }
 }
 
-fn run_own<R: StateReader>(
+fn run_pervade_precompile<R: StateReader>(
     chain: &PervadeConfig,
     address: Address,
     precompile: &dyn Precompile,
     context: &mut PervadeContext<R>,
     inputs: &CallInputs,
 ) -> Result<InterpreterResult, String> {
-    // Borrowed: nobody pays for a copy of what a contract has in its memory.
+    // Borrow the input, because no gas is charged for copying the caller's memory.
     let memory = context.local().shared_memory_buffer().clone();
     let memory = memory.borrow();
     let input = match &inputs.input {
@@ -187,14 +187,18 @@ fn run_own<R: StateReader>(
         value: inputs.call_value(),
         is_static: inputs.is_static,
         is_direct: inputs.target_address == inputs.bytecode_address,
-        ..in_block(chain, address, context, input)
+        ..precompile_call(chain, address, context, input)
     };
     let mut host = JournalHost { context, gas: Gas::new(inputs.gas_limit) };
-    let answer = precompile.call(&mut Frame::new(call, &mut host));
+    let outcome = precompile.call(&mut Frame::new(call, &mut host));
     let mut gas = host.gas;
-    let (result, output) = match answer {
+    let (result, output) = match outcome {
         Ok(output) => (InstructionResult::Return, output),
-        Err(PrecompileError::Revert(output)) => (InstructionResult::Revert, output),
+        Err(PrecompileError::Revert(revert)) => {
+            let output = revert.data.clone();
+            context.chain.record_revert(revert);
+            (InstructionResult::Revert, output)
+        }
         Err(PrecompileError::OutOfGas) => {
             gas.spend_all();
             (InstructionResult::PrecompileOOG, Bytes::new())
@@ -204,8 +208,8 @@ fn run_own<R: StateReader>(
     Ok(InterpreterResult { result, output, gas })
 }
 
-/// Runs a step of the protocol inside a transaction, as the precompile at `address`, with gas of its own; answers what
-/// it used of it.
+/// Runs a protocol step inside a transaction on behalf of the precompile at `address`, with a separate gas limit.
+/// Returns the result and the gas used.
 pub(crate) fn run_as_protocol<R: StateReader, T>(
     context: &mut PervadeContext<R>,
     chain: &PervadeConfig,
@@ -213,14 +217,14 @@ pub(crate) fn run_as_protocol<R: StateReader, T>(
     gas_limit: u64,
     body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
 ) -> Result<(T, u64), PrecompileError> {
-    let call = in_block(chain, address, context, &[]);
+    let call = precompile_call(chain, address, context, &[]);
     let mut host = JournalHost { context, gas: Gas::new(gas_limit) };
     let value = body(&mut Frame::new(call, &mut host))?;
     Ok((value, host.gas.total_gas_spent()))
 }
 
-/// A call of a precompile in the block and transaction of a context.
-fn in_block<'a, R: StateReader>(
+/// Builds a [`PrecompileCall`] for the current block and transaction.
+fn precompile_call<'a, R: StateReader>(
     chain: &'a PervadeConfig,
     address: Address,
     context: &PervadeContext<R>,
@@ -240,8 +244,9 @@ fn in_block<'a, R: StateReader>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{context::Control, environment::Environment, evm::build, memory_state::MemoryState, state::BlockState};
+    use crate::{context::Control, environment::Environment, evm::build, state::BlockState, test_utils::MemoryState};
     use alloy_primitives::{TxKind, U256, hex};
+    use pervade_precompiles::PrecompileRevert;
     use revm::{
         DatabaseCommit, ExecuteEvm,
         context::{BlockEnv, CfgEnv, TxEnv, result::ExecutionResult},
@@ -255,13 +260,14 @@ mod tests {
         event Counted();
     }
 
-    /// Adds one to slot 0 and logs it; refuses static calls and delegation; reverts after writing if there is input.
+    /// A precompile that increments slot 0 and emits a log. It rejects static and delegated calls, and reverts after
+    /// the write if it has any input.
     struct Counter;
 
     impl Precompile for Counter {
         fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
             if frame.call().is_static || !frame.call().is_direct {
-                return Err(PrecompileError::Revert(Bytes::new()));
+                return Err(PrecompileError::Revert(PrecompileRevert { data: Bytes::new(), diagnostic: None }));
             }
             frame.charge(100)?;
             let next = frame.load(COUNTER, U256::ZERO)?.saturating_add(U256::ONE);
@@ -269,12 +275,15 @@ mod tests {
             frame.emit(COUNTER, &Counted {})?;
             match frame.call().input {
                 [] => Ok(next.to_be_bytes_vec().into()),
-                input => Err(PrecompileError::Revert(Bytes::copy_from_slice(input))),
+                input => Err(PrecompileError::Revert(PrecompileRevert {
+                    data: Bytes::copy_from_slice(input),
+                    diagnostic: None,
+                })),
             }
         }
     }
 
-    /// Calls the counter, `code` being CALLER's, and returns result and the counter's slot.
+    /// Sends a transaction to `to` with `code` deployed at [`CALLER`]. Returns the result and the counter's slot.
     fn run(to: Address, code: &[u8], data: &'static [u8], gas_limit: u64) -> (ExecutionResult, Option<U256>) {
         let state = MemoryState::default().with(SENDER, 0, 1000, &[]).with(COUNTER, 1, 0, &hex!("5f5ffd"));
         let state = BlockState::new(state.with(CALLER, 1, 0, code));
@@ -299,16 +308,16 @@ mod tests {
     }
 
     #[test]
-    fn its_state_is_account_storage_priced_like_instructions() {
+    fn storage_and_logs_cost_the_same_as_instructions() {
         let (result, slot) = run(COUNTER, &[], &[], 100_000);
         assert_eq!(slot, Some(U256::ONE));
         assert_eq!(result.logs().len(), 1);
-        // Transaction, own charge, cold SLOAD, SSTORE of a warm fresh slot, log with a topic.
+        // Intrinsic gas, the explicit charge, a cold SLOAD, an SSTORE to a warm empty slot, and a log with one topic.
         assert_eq!(result.tx_gas_used(), 21_000 + 100 + 2_100 + 20_000 + 750);
     }
 
     #[test]
-    fn a_revert_undoes_slots_and_logs_and_keeps_unused_gas() {
+    fn revert_undoes_slots_and_logs_and_returns_unused_gas() {
         let (result, slot) = run(COUNTER, &[], &[7], 100_000);
         assert!(matches!(&result, ExecutionResult::Revert { output, .. } if output[..] == [7]));
         assert_eq!((slot, result.logs().len()), (None, 0));
@@ -316,15 +325,15 @@ mod tests {
     }
 
     #[test]
-    fn running_out_of_gas_burns_it_and_undoes_everything() {
+    fn out_of_gas_consumes_all_gas_and_undoes_changes() {
         let (result, slot) = run(COUNTER, &[], &[], 40_000);
         assert!(result.is_halt(), "{result:?}");
         assert_eq!((slot, result.tx_gas_used()), (None, 40_000));
     }
 
     #[test]
-    fn static_calls_and_delegated_ones_are_told_apart() {
-        // Each calls the counter with the instruction given and returns its success flag.
+    fn precompile_detects_static_and_delegated_calls() {
+        // Builds a contract that calls the counter with the given instruction and returns the success flag.
         let code = |instruction: u8, value: &str| {
             let text = format!("5f5f5f5f{value}73{}620186a0{instruction:02x}5f5260205ff3", hex::encode(COUNTER));
             hex::decode(text).unwrap()

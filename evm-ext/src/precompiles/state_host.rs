@@ -1,23 +1,21 @@
-//! [`StateHost`]: the host of steps that the protocol itself takes between transactions, and of questions from outside
-//! of execution. Nothing is charged; what is written is written to the block's state at once.
+//! [`StateHost`]: the host for protocol steps between transactions and for queries outside of execution. It charges no
+//! gas and writes directly to the block's state.
 use super::state_error;
 use crate::state::{BlockState, StateError};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_chainspec::ChainSpec;
-#[cfg(test)]
-use pervade_chainspec::PervadeConfig;
 use pervade_precompiles::{Frame, PrecompileCall, PrecompileError, PrecompileHost};
 use pervade_storage::{StateReader, StorageError};
 use revm::Database;
 
-/// Slots that one step of the protocol reads at most: ten times what the fullest block's does. State that somebody made up for a
-/// simulation could have it read for hours.
+/// The maximum number of slots that one protocol step may read, which is ten times what a full block needs. Without a
+/// limit, the overridden state of a simulation could keep a step running for hours.
 const LOADS_MAX: u64 = 1 << 20;
 
 pub(crate) struct StateHost<'a, R> {
     state: &'a mut BlockState<R>,
     loads_left: u64,
-    /// Logs are refused otherwise: outside of transactions there is no receipt for them.
+    /// Whether logs are discarded. Otherwise, emitting one is an error, because there is no receipt to store it in.
     pub(crate) drop_logs: bool,
 }
 
@@ -25,49 +23,48 @@ impl<'a, R: StateReader> StateHost<'a, R> {
     pub(crate) fn new(state: &'a mut BlockState<R>) -> Self {
         Self { state, loads_left: LOADS_MAX, drop_logs: false }
     }
+}
 
-    /// Lets `body` run as the precompile at `account`, in a block with this number and time.
-    #[cfg(test)]
-    pub(crate) fn run<T>(
-        &mut self,
-        chain: &PervadeConfig,
-        account: Address,
-        (number, timestamp): (u64, u64),
-        body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
-    ) -> Result<T, PrecompileError> {
-        let call = PrecompileCall {
-            block_number: number,
-            block_timestamp: timestamp,
-            ..PrecompileCall::new(chain, account, &[])
-        };
-        body(&mut Frame::new(call, self))
+/// The block in which a protocol step or query runs.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct StepBlock {
+    pub(crate) number: u64,
+    /// The timestamp, in Unix seconds.
+    pub(crate) timestamp: u64,
+    /// The base fee, in wei per gas.
+    pub(crate) base_fee: u64,
+}
+
+impl StepBlock {
+    /// Returns the block with this number, for queries that depend on neither time nor base fee.
+    pub(crate) fn at(number: u64) -> Self {
+        Self { number, ..Self::default() }
     }
 }
 
-/// Lets a precompile take a step of the protocol's own, or answer a question from outside of execution.
+/// Runs a protocol step or a query on behalf of a precompile, outside of any transaction.
 ///
 /// # Errors
-/// The state cannot be read. A step that reverts is a defect, or the state is damaged.
+/// Returns an error if the state cannot be read, or if the step reverts, which indicates a bug or a corrupt state.
 pub(crate) fn protocol_step<R: StateReader, T>(
     spec: &ChainSpec,
     state: &mut BlockState<R>,
     precompile: Address,
-    (block_number, block_timestamp): (u64, u64),
-    base_fee: u64,
+    block: StepBlock,
     body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
 ) -> Result<T, StateError> {
-    let damaged = |reason: String| StateError(StorageError::Damaged { column: "slots", reason });
-    let chain = spec.pervade().ok_or_else(|| damaged("the chain has no precompiles".to_owned()))?;
+    let corrupt = |reason: String| StateError(StorageError::Corrupt { column: "slots", reason });
+    let chain = spec.pervade().ok_or_else(|| corrupt("the chain has no precompiles".to_owned()))?;
     let call = PrecompileCall {
         chain_id: spec.chain_id(),
-        block_number,
-        block_timestamp,
-        base_fee,
+        block_number: block.number,
+        block_timestamp: block.timestamp,
+        base_fee: block.base_fee,
         ..PrecompileCall::new(chain, precompile, &[])
     };
     body(&mut Frame::new(call, &mut StateHost::new(state))).map_err(|error| match error {
         PrecompileError::State(error) => state_error(error),
-        other => damaged(format!("precompile {precompile}: {other}")),
+        other => corrupt(format!("precompile {precompile}: {other}")),
     })
 }
 
@@ -82,7 +79,8 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         let left = self.loads_left.checked_sub(1);
-        self.loads_left = left.ok_or_else(|| PrecompileError::reason("a step of the protocol reads too much state"))?;
+        self.loads_left =
+            left.ok_or_else(|| PrecompileError::internal("a step of the protocol reads too much state"))?;
         Ok(self.state.storage(account, slot)?)
     }
 
@@ -94,7 +92,7 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
         if self.drop_logs {
             return Ok(());
         }
-        Err(PrecompileError::reason("no logs outside of transactions"))
+        Err(PrecompileError::internal("no logs outside of transactions"))
     }
 
     fn balance(&mut self, account: Address) -> Result<U256, PrecompileError> {
@@ -107,7 +105,7 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
     }
 
     fn transfer(&mut self, _from: Address, _to: Address, _wei: U256) -> Result<(), PrecompileError> {
-        Err(PrecompileError::reason("no transfers outside of transactions"))
+        Err(PrecompileError::internal("no transfers outside of transactions"))
     }
 
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {

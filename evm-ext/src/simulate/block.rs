@@ -1,17 +1,17 @@
-//! One simulated block.
+//! Executes one simulated block.
 use super::{
     BlockRequest, SimulatedBlock, SimulatedCall, SimulationEnvironment, SimulationError, TransactionRule,
     logs::CallLogs,
-    transaction::{TransactionDefaults, refused, rule, unsigned_transaction},
+    transaction::{TransactionDefaults, invalid_transaction, rule, unsigned_transaction},
 };
 use crate::{
     BlockError, BlockOverrides, CallOutcome, CallRequest, CallResult, ExecutionError,
-    call::{CallHandler, apply_overrides, invalid_message, without_contract},
+    call::{CallHandler, apply_overrides, halt_on_nonce_overflow, invalid_message},
     context::Control,
     environment::{is_merged, waive_fees},
     execute::transaction_error,
     executor::BlockExecutor,
-    header::{Governed, governed},
+    header::{GovernedFields, governed},
     roots,
     state::{BlockState, StateError},
 };
@@ -35,18 +35,18 @@ use std::time::Instant;
 
 type Executor<'a> = BlockExecutor<'a, &'a StateView, CallLogs>;
 
-/// What lasts from block to block.
+/// The limits that all blocks of a simulation share.
 pub(super) struct Simulator<'e, 'a> {
     pub(super) environment: &'e SimulationEnvironment<'a>,
     pub(super) deadline: Instant,
-    /// Gas that further calls may use.
+    /// The gas that the remaining calls may use.
     pub(super) gas_left: u64,
-    /// Bytes that further calls may return.
+    /// The number of bytes that the remaining calls may return.
     pub(super) output_bytes_left: usize,
 }
 
 impl<'a> Simulator<'_, 'a> {
-    /// Executes a block on the state after its parent; gives the state after it, too.
+    /// Executes a block on its parent's state, and returns the block and the resulting state.
     pub(super) fn block(
         &mut self,
         request: BlockRequest,
@@ -54,9 +54,10 @@ impl<'a> Simulator<'_, 'a> {
         state: BlockState<&'a StateView>,
     ) -> Result<(SimulatedBlock, BlockState<&'a StateView>), SimulationError> {
         self.check_time()?;
-        let done = self.execute(request, parent, state);
-        // What the protocol itself does in a block is stopped like a call, and fails in its own words.
-        done.map_err(|error| match error {
+        let result = self.execute(request, parent, state);
+        // The deadline also aborts system calls and system transactions, which then report a block error. Report the
+        // timeout instead.
+        result.map_err(|error| match error {
             SimulationError::Block(BlockError::Invalid { .. } | BlockError::Transaction { .. }) => {
                 self.check_time().err().unwrap_or(error)
             }
@@ -73,7 +74,7 @@ impl<'a> Simulator<'_, 'a> {
         let spec = self.environment.spec;
         let merged = is_merged_at(spec, &parent.0, &request.block_overrides);
         let mut header = self.header(&request.block_overrides, parent, merged);
-        if let Some(Governed { gas_limit, extra_data, .. }) = governed(spec, &mut state, header.number)? {
+        if let Some(GovernedFields { gas_limit, extra_data, .. }) = governed(spec, &mut state, header.number)? {
             header.gas_limit = request.block_overrides.gas_limit.unwrap_or(gas_limit);
             header.extra_data = extra_data;
         }
@@ -81,7 +82,7 @@ impl<'a> Simulator<'_, 'a> {
         let logs = CallLogs::new(self.environment.trace_transfers);
         let mut executor = BlockExecutor::with_inspector(spec, &header, merged, state, logs, control)?;
         let evm = executor.evm_mut();
-        // Questions may ask for more than a transaction may (EIP-7825).
+        // Calls may exceed the transaction gas cap (EIP-7825).
         evm.ctx.cfg.tx_gas_limit_cap = Some(u64::MAX);
         if let (Some(price), Some(blob)) =
             (request.block_overrides.blob_base_fee, &mut evm.ctx.block.blob_excess_gas_and_price)
@@ -106,8 +107,8 @@ impl<'a> Simulator<'_, 'a> {
             senders.push(SYSTEM_ACCOUNT);
         }
 
-        let asked = request.block_overrides.withdrawals.unwrap_or_default();
-        let withdrawals = header.withdrawals_root.map(|_| Withdrawals::new(asked));
+        let requested = request.block_overrides.withdrawals.unwrap_or_default();
+        let withdrawals = header.withdrawals_root.map(|_| Withdrawals::new(requested));
         header.withdrawals_root = withdrawals.as_ref().map(|withdrawals| roots::withdrawals_root(withdrawals));
         let (outcome, state) = executor.finish_state(&header, &[], withdrawals.as_ref())?;
         header.state_root = self.environment.view.update(&state.changes())?.state_root;
@@ -121,7 +122,7 @@ impl<'a> Simulator<'_, 'a> {
         Ok((SimulatedBlock { block: RecoveredBlock { hash, block, senders }, calls }, state))
     }
 
-    /// The header, without what execution computes. Without validation nobody has to pay, so the base fee is zero.
+    /// Builds the header without the fields that execution computes. Without validation, the base fee is zero.
     fn header(&self, overrides: &BlockOverrides, parent: &(Header, B256), merged: bool) -> Header {
         let spec = self.environment.spec;
         let (parent, parent_hash) = parent;
@@ -166,15 +167,15 @@ impl<'a> Simulator<'_, 'a> {
             return Err(ExecutionError::InvalidTransaction(reason).into());
         }
         let used = executor.gas_used();
-        let asked = request.gas.unwrap_or(header.gas_limit.saturating_sub(used));
-        if used.saturating_add(asked) > header.gas_limit {
+        let requested = request.gas.unwrap_or(header.gas_limit.saturating_sub(used));
+        if used.saturating_add(requested) > header.gas_limit {
             return Err(SimulationError::BlockGas { used, limit: header.gas_limit });
         }
         let nonce = match request.nonce {
             Some(nonce) => nonce,
             None => nonce_of(executor, from)?,
         };
-        let gas_limit = asked.min(self.gas_left);
+        let gas_limit = requested.min(self.gas_left);
         let defaults = TransactionDefaults { chain_id: spec.chain_id(), nonce, gas_limit };
         let transaction = unsigned_transaction(request, &defaults)?;
         let mut environment = TxEnv::from_recovered_tx(&transaction, from);
@@ -185,14 +186,16 @@ impl<'a> Simulator<'_, 'a> {
         let output_bytes = result.output().map_or(0, |output| output.len());
         self.output_bytes_left = self.output_bytes_left.checked_sub(output_bytes).ok_or_else(|| {
             let limit = self.environment.output_bytes_max;
-            ExecutionError::InvalidTransaction(format!("the calls of a simulation return at most {limit} bytes in all"))
+            ExecutionError::InvalidTransaction(format!(
+                "the total output of the simulation exceeds the limit of {limit} bytes"
+            ))
         })?;
         let logs = executor.evm_mut().inspector.take();
         let real = result.logs().to_vec();
         executor.include(&transaction, result.is_success(), result.tx_gas_used(), real, changes);
         self.gas_left = self.gas_left.saturating_sub(result.tx_gas_used());
-        let mut result = CallResult::from(result);
-        if gas_limit < asked
+        let mut result = CallResult::new(result, &executor.evm_mut().ctx.chain);
+        if gas_limit < requested
             && let CallOutcome::Halt { message, .. } = &mut result.outcome
         {
             message.push_str(" (gas limit was capped by the RPC server's global gas cap)");
@@ -200,7 +203,7 @@ impl<'a> Simulator<'_, 'a> {
         Ok((transaction, SimulatedCall { result, logs }))
     }
 
-    /// What takes time between the calls (roots, overrides) counts too.
+    /// Checks the deadline between calls, because computing roots and applying overrides also takes time.
     fn check_time(&self) -> Result<(), SimulationError> {
         if Instant::now() < self.deadline { Ok(()) } else { Err(self.timeout()) }
     }
@@ -222,7 +225,7 @@ impl<'a> Simulator<'_, 'a> {
         let changes = evm.finalize();
         evm.ctx.error = Ok(());
         let error = match result {
-            Ok(result) => return Ok((without_contract(result), changes)),
+            Ok(result) => return Ok((halt_on_nonce_overflow(result), changes)),
             Err(error) => error,
         };
         if evm.ctx.chain.expired() {
@@ -236,15 +239,15 @@ impl<'a> Simulator<'_, 'a> {
             EVMError::Database(error) => error.into(),
             EVMError::Transaction(invalid) => {
                 let message = invalid_message(&invalid, &evm.ctx.tx, &evm.ctx.block);
-                refused(rule(&invalid), message, gas_limit)
+                invalid_transaction(rule(&invalid), message, gas_limit)
             }
-            other => refused(TransactionRule::Other, other.to_string(), gas_limit),
+            other => invalid_transaction(TransactionRule::Other, other.to_string(), gas_limit),
         })
     }
 }
 
-/// Whether a simulated block is one of proof of stake: if its parent is, or if the chain has a later fork then. Nobody
-/// simulates the work that would lead there.
+/// Returns whether post-merge rules apply to a simulated block. They do if they apply to its parent, or if the merge or
+/// a later fork is active by then. Total difficulty is not simulated.
 fn is_merged_at(spec: &ChainSpec, parent: &Header, overrides: &BlockOverrides) -> bool {
     let config = &spec.genesis().config;
     is_merged(spec, parent)

@@ -1,11 +1,11 @@
-//! A block as Ethereum's own rules make it, of given transactions or the best there are (`testing_buildBlockV1`). Nothing
-//! is kept.
+//! `testing_buildBlockV1`: builds a block under Ethereum's rules from given transactions or from the pool. The block is
+//! not stored.
 use crate::{
     BlockError,
     admission::check_transaction_form,
     execute::transaction_error,
     executor::BlockExecutor,
-    propose::{Taken, TransactionSource, take},
+    propose::{SelectedTransactions, TransactionSource, select_transactions},
     roots,
     state::BlockState,
 };
@@ -22,51 +22,51 @@ use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_storage::{Block, Receipt, RecoveredBlock, StateView, Transaction};
 use std::time::Duration;
 
-/// Gas limit towards which blocks move, as geth's builders choose it.
+/// The gas limit toward which built blocks move, as in geth.
 const GAS_LIMIT_TARGET: u64 = 60_000_000;
-/// A block's gas limit differs from its parent's by less than this part (Yellow Paper, 4.3.4).
+/// The gas limit must change by less than the parent's gas limit divided by this number (Yellow Paper, 4.3.4).
 const GAS_LIMIT_BOUND_DIVISOR: u64 = 1024;
 
-/// What a block says that neither its parent nor its transactions do.
+/// The fields of a block that the builder chooses.
 #[derive(Debug, Clone, Default)]
 pub struct BlockAttributes {
-    /// Unix seconds.
+    /// The timestamp, in Unix seconds.
     pub timestamp: u64,
-    /// PREVRANDAO.
+    /// The value of `PREVRANDAO`.
     pub random: B256,
-    /// Who gets the tips.
+    /// The recipient of the priority fees.
     pub beneficiary: Address,
-    /// EIP-4895.
+    /// The withdrawals (EIP-4895).
     pub withdrawals: Vec<Withdrawal>,
-    /// EIP-4788.
+    /// The parent beacon block root (EIP-4788).
     pub beacon_root: B256,
-    /// Up to 32 bytes of the builder's.
+    /// The extra data, at most 32 bytes.
     pub extra_data: Bytes,
 }
 
-/// Which transactions a block gets.
+/// The source of a built block's transactions.
 pub enum BlockTransactions<'s> {
-    /// All of these, in their order.
+    /// Exactly these transactions, in order.
     Given(Vec<Transaction>),
-    /// The best that fit, looked for no longer than this.
+    /// The best transactions that fit, selected within the given time.
     Best(&'s mut dyn TransactionSource, Duration),
 }
 
-/// A block that nobody keeps.
+/// A block that was built but not stored.
 #[derive(Debug)]
 pub struct BuiltBlock {
     /// The block.
     pub block: RecoveredBlock,
-    /// Tips that it pays, wei.
+    /// The total priority fees, in wei.
     pub fees: U256,
-    /// What it asks of the consensus layer (EIP-7685).
+    /// The requests to the consensus layer (EIP-7685).
     pub requests: Requests,
 }
 
-/// Executes transactions on the state after `parent`.
+/// Builds a block on the state after `parent`.
 ///
 /// # Errors
-/// [`BlockError::Transaction`] for the first given transaction that the block cannot have.
+/// Returns [`BlockError::Transaction`] for the first given transaction that cannot be included.
 pub fn build_block(
     spec: &ChainSpec,
     view: &StateView,
@@ -105,7 +105,8 @@ pub fn build_block(
             (transactions, senders)
         }
         BlockTransactions::Best(source, time_max) => {
-            let Taken { transactions, senders, .. } = take(&mut executor, &header, time_max, source)?;
+            let SelectedTransactions { transactions, senders, .. } =
+                select_transactions(&mut executor, &header, time_max, source)?;
             (transactions, senders)
         }
     };
@@ -125,7 +126,7 @@ pub fn build_block(
     Ok(BuiltBlock { block, fees, requests: outcome.requests.unwrap_or_default() })
 }
 
-/// Executes all of them; answers their senders.
+/// Executes all transactions and returns their senders.
 fn execute(
     executor: &mut BlockExecutor<'_, &StateView>,
     spec: &ChainSpec,
@@ -133,16 +134,16 @@ fn execute(
     transactions: &[Transaction],
 ) -> Result<Vec<Address>, BlockError> {
     let run = |(index, transaction): (usize, &Transaction)| {
-        let refuse = |reason: &str| BlockError::Transaction { index, reason: reason.to_owned() };
-        check_transaction_form(spec, transaction, forks).map_err(|error| refuse(&error.to_string()))?;
-        let sender = transaction.recover_signer().map_err(|_| refuse("invalid sender"))?;
+        let invalid = |reason: &str| BlockError::Transaction { index, reason: reason.to_owned() };
+        check_transaction_form(spec, transaction, forks).map_err(|error| invalid(&error.to_string()))?;
+        let sender = transaction.recover_signer().map_err(|_| invalid("invalid sender"))?;
         executor.transact(transaction, sender).map_err(|error| transaction_error(index, error))?;
         Ok(sender)
     };
     transactions.iter().enumerate().map(run).collect()
 }
 
-/// Tips of a block, wei.
+/// Returns the total priority fees of a block, in wei.
 fn fees(base_fee: u64, transactions: &[Transaction], receipts: &[Receipt]) -> U256 {
     let (mut fees, mut gas_before) = (U256::ZERO, 0);
     for (transaction, receipt) in transactions.iter().zip(receipts) {
@@ -154,7 +155,7 @@ fn fees(base_fee: u64, transactions: &[Transaction], receipts: &[Receipt]) -> U2
     fees
 }
 
-/// As near to the target as one block may come.
+/// Returns the gas limit closest to the target that a child of a block with gas limit `parent` may have.
 fn next_gas_limit(parent: u64) -> u64 {
     let step = parent.checked_div(GAS_LIMIT_BOUND_DIVISOR).unwrap_or_default().saturating_sub(1);
     GAS_LIMIT_TARGET.clamp(parent.saturating_sub(step), parent.saturating_add(step))

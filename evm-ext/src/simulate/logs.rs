@@ -1,5 +1,4 @@
-//! What the calls of a simulated block log, with positions, and transfers of value as logs where they are asked for: what
-//! ERC-20 contracts log, for the chain's own coin.
+//! Collects the logs of simulated calls. Optionally, ether transfers are reported as ERC-20 `Transfer` logs.
 use crate::context::PervadeContext;
 use alloy_primitives::{Address, B256, Log, U256, address, b256};
 use pervade_storage::StateReader;
@@ -9,37 +8,37 @@ use revm::{
     interpreter::{CallInputs, CallOutcome, CallScheme, CreateInputs, CreateOutcome, interpreter::EthInterpreter},
 };
 
-/// The address that logs of transfers bear (Execution APIs, `eth_simulateV1`; ERC-7528).
+/// The address of the logs that represent ether transfers (`eth_simulateV1` in the Execution APIs; ERC-7528).
 pub const TRANSFER_LOG_ADDRESS: Address = address!("eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee");
-/// `Transfer(address,address,uint256)`.
+/// The topic of `Transfer(address,address,uint256)`.
 const TRANSFER_TOPIC: B256 = b256!("ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef");
 
-/// A log and its position in the block. Positions run on over all calls, and count what was taken back, as geth counts.
-pub type PlacedLog = (u64, Log);
+/// A log with its index in the block. As in geth, the index continues across calls and also counts reverted logs.
+pub type IndexedLog = (u64, Log);
 
-/// Collects logs frame by frame: those of a frame that fails are gone.
+/// An inspector that collects logs per call frame and discards those of failed frames.
 #[derive(Debug, Default)]
 pub(super) struct CallLogs {
     transfers: bool,
     count: u64,
-    /// Of each open frame.
-    frames: Vec<Vec<PlacedLog>>,
-    finished: Vec<PlacedLog>,
+    /// The logs of each open frame.
+    frames: Vec<Vec<IndexedLog>>,
+    finished: Vec<IndexedLog>,
 }
 
 impl CallLogs {
-    /// `transfers`: with transfers of value.
+    /// Creates an inspector that also reports ether transfers if `transfers` is set.
     pub(super) fn new(transfers: bool) -> Self {
         Self { transfers, ..Self::default() }
     }
 
-    /// The logs of the call that ended last.
-    pub(super) fn take(&mut self) -> Vec<PlacedLog> {
+    /// Takes the logs of the most recent call.
+    pub(super) fn take(&mut self) -> Vec<IndexedLog> {
         self.frames.clear();
         std::mem::take(&mut self.finished)
     }
 
-    fn note(&mut self, log: Log) {
+    fn record(&mut self, log: Log) {
         if let Some(frame) = self.frames.last_mut() {
             frame.push((self.count, log));
         }
@@ -49,7 +48,7 @@ impl CallLogs {
     fn transfer(&mut self, from: Address, to: Address, value: U256) {
         if self.transfers && !value.is_zero() {
             let topics = vec![TRANSFER_TOPIC, from.into_word(), to.into_word()];
-            self.note(Log::new_unchecked(TRANSFER_LOG_ADDRESS, topics, B256::from(value).0.into()));
+            self.record(Log::new_unchecked(TRANSFER_LOG_ADDRESS, topics, B256::from(value).0.into()));
         }
     }
 
@@ -61,7 +60,7 @@ impl CallLogs {
 
 impl<R: StateReader> Inspector<PervadeContext<R>, EthInterpreter> for CallLogs {
     fn log(&mut self, _: &mut PervadeContext<R>, log: Log) {
-        self.note(log);
+        self.record(log);
     }
 
     fn call(&mut self, _: &mut PervadeContext<R>, inputs: &mut CallInputs) -> Option<CallOutcome> {

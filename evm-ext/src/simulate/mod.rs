@@ -1,11 +1,11 @@
-//! `eth_simulateV1`: made-up blocks of made-up transactions, one on top of the other, executed as real ones would be.
+//! `eth_simulateV1`: executes a sequence of simulated blocks, each on top of the previous one.
 //!
 //! ```text
-//! requested blocks --> order and gaps --> for each: header, overrides, calls, due work, roots --> SimulatedBlock
+//! requested blocks --> fill gaps --> for each: header, overrides, calls, scheduled calls, roots --> SimulatedBlock
 //! ```
 //!
-//! Rules and words are those of the Execution APIs and of geth. A block of this project's chains ends with its system
-//! transactions, as every block does. Nothing is kept.
+//! The rules and error messages follow the Execution APIs and geth. On a Pervade chain, a simulated block ends with its
+//! system transactions like a real one. Nothing is stored.
 mod block;
 mod build;
 mod logs;
@@ -13,7 +13,7 @@ mod order;
 mod transaction;
 
 pub use build::{BlockAttributes, BlockTransactions, BuiltBlock, build_block};
-pub use logs::{PlacedLog, TRANSFER_LOG_ADDRESS};
+pub use logs::{IndexedLog, TRANSFER_LOG_ADDRESS};
 pub use transaction::{TransactionDefaults, unsigned_transaction};
 
 use crate::{
@@ -27,127 +27,128 @@ use pervade_chainspec::ChainSpec;
 use pervade_storage::{RecoveredBlock, StateView, StorageError};
 use std::time::{Duration, Instant};
 
-/// Blocks of one simulation, those that fill gaps included: as many as BLOCKHASH reaches (geth's limit).
+/// The maximum number of blocks in a simulation, including those that fill gaps. As in geth, it equals the range of
+/// `BLOCKHASH`.
 pub const SIMULATED_BLOCKS_MAX: u64 = 256;
 
-/// Where and within which limits a simulation runs.
+/// The base block and the limits of a simulation.
 #[derive(Clone)]
 pub struct SimulationEnvironment<'a> {
-    /// The chain.
+    /// The chain specification.
     pub spec: &'a ChainSpec,
-    /// State of the block that the first simulated one follows.
+    /// The state after the base block, which is the parent of the first simulated block.
     pub view: &'a StateView,
-    /// Header of that block.
+    /// The header of the base block.
     pub base: &'a Header,
-    /// Its hash.
+    /// The hash of the base block.
     pub base_hash: B256,
-    /// Gas that all calls together may use.
+    /// The maximum total gas of all calls.
     pub gas_max: u64,
-    /// Bytes that all calls together may return.
+    /// The maximum total output of all calls, in bytes.
     pub output_bytes_max: usize,
-    /// The simulation is stopped after this time.
+    /// The time after which the simulation is aborted.
     pub time_max: Duration,
-    /// Transfers of value show as logs of [`TRANSFER_LOG_ADDRESS`] too.
+    /// Whether ether transfers are reported as logs of [`TRANSFER_LOG_ADDRESS`].
     pub trace_transfers: bool,
-    /// Nonces and fees must be those of valid transactions.
+    /// Whether nonces and fees are validated as in real transactions.
     pub validation: bool,
 }
 
-/// A block that is asked for.
+/// A block to simulate.
 #[derive(Debug, Clone, Default)]
 pub struct BlockRequest {
-    /// What differs from the header that would follow.
+    /// The overrides of the default header.
     pub block_overrides: BlockOverrides,
-    /// What differs from the state after the block before.
+    /// The overrides of the state after the previous block.
     pub state_overrides: StateOverrides,
-    /// Transactions.
+    /// The calls to execute as transactions.
     pub calls: Vec<CallRequest>,
 }
 
 /// A simulated block.
 #[derive(Debug)]
 pub struct SimulatedBlock {
-    /// The block. Transactions of calls have a signature of zeros.
+    /// The block. The transactions made from calls have an all-zero signature.
     pub block: RecoveredBlock,
-    /// One for each call; system transactions have none.
+    /// The result of each call. System transactions have no entry.
     pub calls: Vec<SimulatedCall>,
 }
 
-/// What a call came to.
+/// The result and logs of a simulated call.
 #[derive(Debug)]
 pub struct SimulatedCall {
-    /// How it ended.
+    /// The result of the call.
     pub result: CallResult,
-    /// Its logs, and those of transfers if they are asked for.
-    pub logs: Vec<PlacedLog>,
+    /// The logs of the call, including transfer logs if they were requested.
+    pub logs: Vec<IndexedLog>,
 }
 
-/// Why there is no simulation.
+/// The reason why a simulation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SimulationError {
-    /// Numbers must grow.
+    /// The block numbers do not increase.
     #[error("block numbers must be in order: {number} <= {previous}")]
     NumberOrder {
-        /// Of the block that is asked for.
+        /// The number of the requested block.
         number: U256,
-        /// Of the block before.
+        /// The number of the previous block.
         previous: u64,
     },
-    /// Times must grow.
+    /// The timestamps do not increase.
     #[error("block timestamps must be in order: {timestamp} <= {previous}")]
     TimeOrder {
-        /// Of the block that is asked for, unix seconds.
+        /// The timestamp of the requested block, in Unix seconds.
         timestamp: u64,
-        /// Of the block before.
+        /// The timestamp of the previous block.
         previous: u64,
     },
-    /// More than [`SIMULATED_BLOCKS_MAX`].
+    /// The simulation has more than [`SIMULATED_BLOCKS_MAX`] blocks.
     #[error("too many blocks")]
     TooManyBlocks,
-    /// The gas limits of a block's calls are more than the block's.
+    /// The gas limit of a call exceeds the gas left in its block.
     #[error("block gas limit reached: {used} >= {limit}")]
     BlockGas {
-        /// Gas used before the call.
+        /// The gas used before the call.
         used: u64,
-        /// The block's limit.
+        /// The block gas limit.
         limit: u64,
     },
-    /// A call is no valid transaction.
+    /// A call is not a valid transaction.
     #[error("err: {message} (supplied gas {gas_limit})")]
     Transaction {
-        /// Which rule it breaks.
+        /// The rule that the call violates.
         rule: TransactionRule,
-        /// In geth's words.
+        /// The message that geth uses for this error.
         message: String,
         /// The call's gas limit.
         gas_limit: u64,
     },
-    /// The call, an override, or the simulation as a whole cannot be executed.
+    /// A call or override is invalid, the simulation timed out, or the state could not be read.
     #[error(transparent)]
     Execution(#[from] ExecutionError),
-    /// A block cannot be finished.
+    /// A block could not be completed.
     #[error(transparent)]
     Block(#[from] BlockError),
 }
 
-/// Rules of transactions that have an error code of their own (Execution APIs, `eth_simulateV1`).
+/// The transaction rules that have their own error code (`eth_simulateV1` in the Execution APIs).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionRule {
-    /// The nonce was used.
+    /// The nonce has already been used.
     NonceTooLow,
-    /// A nonce before it is missing.
+    /// The nonce is above the sender's next nonce.
     NonceTooHigh,
     /// The fee cap is below the block's base fee.
     FeeCapTooLow,
-    /// The gas limit does not cover the transaction itself.
+    /// The gas limit does not cover the intrinsic gas.
     IntrinsicGas,
-    /// The sender cannot pay.
+    /// The sender has insufficient funds.
     Funds,
     /// The init code is too long.
     InitCodeSize,
-    /// The tip is above the fee cap.
+    /// The priority fee exceeds the fee cap.
     TipAboveFeeCap,
-    /// Any other.
+    /// Any other rule.
     Other,
 }
 
@@ -163,10 +164,11 @@ impl From<StorageError> for SimulationError {
     }
 }
 
-/// Executes the blocks in their order, with empty ones where numbers are left out.
+/// Executes the requested blocks in order, and fills gaps in their numbers with empty blocks.
 ///
 /// # Errors
-/// See [`SimulationError`]. A call that reverts or halts is a result, not an error.
+/// Returns a [`SimulationError`] if a request is invalid or exceeds a limit. A call that reverts or halts is a result,
+/// not an error.
 pub fn simulate(
     environment: &SimulationEnvironment<'_>,
     requests: Vec<BlockRequest>,

@@ -1,13 +1,13 @@
-//! Numbers and times of the blocks: both grow, and what is left out is filled with empty blocks.
+//! Assigns increasing numbers and timestamps to simulated blocks, and fills gaps with empty blocks.
 use super::{BlockRequest, SIMULATED_BLOCKS_MAX, SimulationError};
 use crate::BlockOverrides;
 use alloy_consensus::Header;
 use alloy_primitives::U256;
 
-/// Seconds from a block to the next where no time is asked for: a slot of Ethereum, as in geth.
+/// The default number of seconds between blocks. As in geth, it is the length of an Ethereum slot.
 const TIME_STEP: u64 = 12;
 
-/// Gives each block a number and a time, and adds the blocks between them.
+/// Assigns a number and a timestamp to each block, and inserts empty blocks into gaps.
 pub(super) fn fill_gaps(base: &Header, requests: Vec<BlockRequest>) -> Result<Vec<BlockRequest>, SimulationError> {
     let mut blocks = Vec::with_capacity(requests.len());
     let (mut previous, mut time) = (base.number, base.timestamp);
@@ -48,7 +48,7 @@ fn empty(number: u64, timestamp: u64) -> BlockRequest {
 mod tests {
     use super::*;
 
-    fn ask(number: Option<u64>, time: Option<u64>) -> BlockRequest {
+    fn block_at(number: Option<u64>, time: Option<u64>) -> BlockRequest {
         let block_overrides = BlockOverrides { number: number.map(U256::from), time, ..BlockOverrides::default() };
         BlockRequest { block_overrides, ..BlockRequest::default() }
     }
@@ -56,36 +56,36 @@ mod tests {
     fn filled(requests: Vec<BlockRequest>) -> Result<Vec<(u64, u64)>, String> {
         let base = Header { number: 10, timestamp: 100, ..Header::default() };
         let blocks = fill_gaps(&base, requests).map_err(|error| error.to_string())?;
-        let place = |block: &BlockRequest| {
+        let number_and_time = |block: &BlockRequest| {
             (block.block_overrides.number.unwrap().saturating_to(), block.block_overrides.time.unwrap())
         };
-        Ok(blocks.iter().map(place).collect())
+        Ok(blocks.iter().map(number_and_time).collect())
     }
 
     #[test]
-    fn gaps_are_filled_and_times_go_on() {
-        assert_eq!(filled(vec![ask(None, None), ask(None, None)]).unwrap(), [(11, 112), (12, 124)]);
-        let gap = filled(vec![ask(Some(13), None), ask(None, Some(200))]).unwrap();
+    fn fills_gaps_and_advances_timestamps() {
+        assert_eq!(filled(vec![block_at(None, None), block_at(None, None)]).unwrap(), [(11, 112), (12, 124)]);
+        let gap = filled(vec![block_at(Some(13), None), block_at(None, Some(200))]).unwrap();
         assert_eq!(gap, [(11, 112), (12, 124), (13, 136), (14, 200)]);
     }
 
     #[test]
-    fn numbers_and_times_must_grow() {
-        let number = filled(vec![ask(Some(12), None), ask(Some(12), None)]).unwrap_err();
+    fn numbers_and_timestamps_must_increase() {
+        let number = filled(vec![block_at(Some(12), None), block_at(Some(12), None)]).unwrap_err();
         assert_eq!(number, "block numbers must be in order: 12 <= 12");
-        let time = filled(vec![ask(None, Some(100))]).unwrap_err();
+        let time = filled(vec![block_at(None, Some(100))]).unwrap_err();
         assert_eq!(time, "block timestamps must be in order: 100 <= 100");
-        // The gap's own blocks take their time.
-        let time = filled(vec![ask(Some(12), Some(112))]).unwrap_err();
+        // The block that fills the gap also advances the time.
+        let time = filled(vec![block_at(Some(12), Some(112))]).unwrap_err();
         assert_eq!(time, "block timestamps must be in order: 112 <= 112");
     }
 
     #[test]
-    fn blocks_are_counted_with_those_of_the_gaps() {
-        assert_eq!(filled(vec![ask(Some(10 + SIMULATED_BLOCKS_MAX), None)]).unwrap().len(), 256);
-        let beyond = filled(vec![ask(Some(11 + SIMULATED_BLOCKS_MAX), None)]);
+    fn block_limit_includes_gap_blocks() {
+        assert_eq!(filled(vec![block_at(Some(10 + SIMULATED_BLOCKS_MAX), None)]).unwrap().len(), 256);
+        let beyond = filled(vec![block_at(Some(11 + SIMULATED_BLOCKS_MAX), None)]);
         assert_eq!(beyond.unwrap_err(), "too many blocks");
-        let many = filled((0..=SIMULATED_BLOCKS_MAX).map(|_| ask(None, None)).collect());
+        let many = filled((0..=SIMULATED_BLOCKS_MAX).map(|_| block_at(None, None)).collect());
         assert_eq!(many.unwrap_err(), "too many blocks");
         assert!(
             fill_gaps(

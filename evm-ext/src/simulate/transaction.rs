@@ -1,4 +1,4 @@
-//! A call as a transaction: without a signature, but otherwise as it would stand in a block.
+//! Converts a call request into an unsigned transaction.
 use super::{SimulationError, TransactionRule};
 use crate::{CallRequest, ExecutionError};
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEip4844, TxEip7702, TxLegacy};
@@ -6,34 +6,35 @@ use alloy_primitives::{Address, Signature, TxKind, U256};
 use pervade_storage::Transaction;
 use revm::context_interface::result::InvalidTransaction;
 
-/// What a request leaves to whoever runs it.
+/// The transaction fields that the caller of [`unsigned_transaction`] determines.
 #[derive(Debug, Clone, Copy)]
 pub struct TransactionDefaults {
-    /// EIP-155 chain id.
+    /// The EIP-155 chain ID.
     pub chain_id: u64,
-    /// Of the sender.
+    /// The sender's nonce.
     pub nonce: u64,
-    /// Gas.
+    /// The gas limit.
     pub gas_limit: u64,
 }
 
-/// The transaction that a request stands for: one with EIP-1559 fees, unless it names what only another type has. A
-/// legacy one has no chain id; the signature is zeros.
+/// Converts a request into a transaction with an all-zero signature. The type is EIP-1559, unless the request has a
+/// field of another type. A legacy transaction has no chain ID.
 ///
 /// # Errors
-/// Two kinds of fees; another chain; a blob or a delegating transaction that creates a contract.
+/// Returns an error if the request mixes legacy and EIP-1559 fees, has the wrong chain ID, or is a blob or EIP-7702
+/// transaction without a recipient.
 pub fn unsigned_transaction(
     request: &CallRequest,
     defaults: &TransactionDefaults,
 ) -> Result<Transaction, ExecutionError> {
-    let refuse = |reason: String| Err(ExecutionError::InvalidTransaction(reason));
+    let invalid = |reason: String| Err(ExecutionError::InvalidTransaction(reason));
     let TransactionDefaults { chain_id, nonce, gas_limit } = *defaults;
     if let Some(have) = request.chain_id.filter(|id| *id != chain_id) {
-        return refuse(format!("chainId does not match node's (have={have}, want={chain_id})"));
+        return invalid(format!("chainId does not match node's (have={have}, want={chain_id})"));
     }
     let dynamic = request.max_fee_per_gas.is_some() || request.max_priority_fee_per_gas.is_some();
     if request.gas_price.is_some() && dynamic {
-        return refuse("both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified".into());
+        return invalid("both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified".into());
     }
     let to = request.to.map_or(TxKind::Create, TxKind::Call);
     let value = request.value.unwrap_or_default();
@@ -45,10 +46,10 @@ pub fn unsigned_transaction(
         None => Err(ExecutionError::InvalidTransaction(format!("{kind} transaction of type create not allowed"))),
     };
     Ok(if let Some(gas_price) = request.gas_price {
-        sign(TxLegacy { chain_id: None, nonce, gas_price, gas_limit, to, value, input })
+        with_zero_signature(TxLegacy { chain_id: None, nonce, gas_price, gas_limit, to, value, input })
     } else if let Some(authorization_list) = request.authorization_list.clone() {
         let to: Address = callee("EIP-7702")?;
-        sign(TxEip7702 {
+        with_zero_signature(TxEip7702 {
             chain_id,
             nonce,
             gas_limit,
@@ -62,7 +63,7 @@ pub fn unsigned_transaction(
         })
     } else if let Some(blob_versioned_hashes) = request.blob_versioned_hashes.clone() {
         let to: Address = callee("blob")?;
-        sign(TxEip4844 {
+        with_zero_signature(TxEip4844 {
             chain_id,
             nonce,
             gas_limit,
@@ -76,7 +77,7 @@ pub fn unsigned_transaction(
             input,
         })
     } else {
-        sign(TxEip1559 {
+        with_zero_signature(TxEip1559 {
             chain_id,
             nonce,
             gas_limit,
@@ -90,15 +91,15 @@ pub fn unsigned_transaction(
     })
 }
 
-/// With a signature of zeros: nobody signed it.
-fn sign<T: SignableTransaction<Signature>>(transaction: T) -> Transaction
+/// Attaches an all-zero signature.
+fn with_zero_signature<T: SignableTransaction<Signature>>(transaction: T) -> Transaction
 where
     Transaction: From<alloy_consensus::Signed<T>>,
 {
     transaction.into_signed(Signature::new(U256::ZERO, U256::ZERO, false)).into()
 }
 
-/// The rule that an invalid transaction breaks.
+/// Returns the rule that an invalid transaction violates.
 pub(super) fn rule(invalid: &InvalidTransaction) -> TransactionRule {
     use InvalidTransaction as Invalid;
     match invalid {
@@ -113,7 +114,7 @@ pub(super) fn rule(invalid: &InvalidTransaction) -> TransactionRule {
     }
 }
 
-/// A refused call, with its gas limit as geth tells it.
-pub(super) fn refused(rule: TransactionRule, message: String, gas_limit: u64) -> SimulationError {
+/// Builds the error for an invalid call. As in geth, the message includes the gas limit.
+pub(super) fn invalid_transaction(rule: TransactionRule, message: String, gas_limit: u64) -> SimulationError {
     SimulationError::Transaction { rule, message, gas_limit }
 }

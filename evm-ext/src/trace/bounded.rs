@@ -1,4 +1,4 @@
-//! [`Bounded`]: an inspector that ends the execution when what another one notes of it takes too much memory.
+//! [`BoundedInspector`]: aborts execution when a trace uses too much memory.
 use revm::{
     Inspector,
     context_interface::{ContextTr, context::ContextError},
@@ -9,36 +9,37 @@ use revm::{
     primitives::{Address, Log, U256},
 };
 
-/// What an inspector keeps of a step beside its stack, bytes.
+/// The estimated size of a recorded step in bytes, excluding its stack.
 const STEP_BYTES: usize = 256;
-/// What it keeps of a call beside its input and output, bytes.
+/// The estimated size of a recorded call in bytes, excluding its input and output.
 const CALL_BYTES: usize = 512;
 
-/// Counts what `inner` keeps: steps with their stacks, if it notes them, and what calls take and return.
-pub(super) struct Bounded<I> {
+/// Wraps an inspector and estimates the memory that it records: the inputs and outputs of calls, logs and, optionally,
+/// steps with their stacks.
+pub(super) struct BoundedInspector<I> {
     pub(super) inner: I,
-    notes_steps: bool,
+    records_steps: bool,
     bytes: usize,
     bytes_max: usize,
     before_call: fn(&mut I, &CallInputs),
 }
 
-impl<I> Bounded<I> {
-    pub(super) fn new(inner: I, notes_steps: bool, bytes_max: usize) -> Self {
-        Self { inner, notes_steps, bytes: 0, bytes_max, before_call: |_, _| {} }
+impl<I> BoundedInspector<I> {
+    pub(super) fn new(inner: I, records_steps: bool, bytes_max: usize) -> Self {
+        Self { inner, records_steps, bytes: 0, bytes_max, before_call: |_, _| {} }
     }
 
-    /// Lets the inner inspector be set by what is called next.
+    /// Sets a hook that can configure the inner inspector before each call.
     pub(super) fn before_calls(self, before_call: fn(&mut I, &CallInputs)) -> Self {
         Self { before_call, ..self }
     }
 
-    /// Bytes that were counted.
+    /// Returns the estimated number of bytes recorded so far.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether the execution was ended.
+    /// Returns whether the limit was exceeded, which aborts execution.
     pub(super) fn is_exceeded(&self) -> bool {
         self.bytes > self.bytes_max
     }
@@ -51,13 +52,13 @@ impl<I> Bounded<I> {
     }
 }
 
-impl<CTX: ContextTr, I: Inspector<CTX, EthInterpreter>> Inspector<CTX, EthInterpreter> for Bounded<I> {
+impl<CTX: ContextTr, I: Inspector<CTX, EthInterpreter>> Inspector<CTX, EthInterpreter> for BoundedInspector<I> {
     fn initialize_interp(&mut self, interpreter: &mut Interpreter<EthInterpreter>, context: &mut CTX) {
         self.inner.initialize_interp(interpreter, context);
     }
 
     fn step(&mut self, interpreter: &mut Interpreter<EthInterpreter>, context: &mut CTX) {
-        if self.notes_steps {
+        if self.records_steps {
             let stack = interpreter.stack.len().saturating_mul(size_of::<U256>());
             self.count(context, stack.saturating_add(STEP_BYTES));
         }
@@ -117,22 +118,23 @@ mod tests {
         primitives::TxKind,
     };
 
-    /// What is counted of a transaction, and whether it succeeds.
+    /// Runs a transaction, and returns the number of bytes counted and whether it succeeded.
     fn count(kind: TxKind, data: Vec<u8>, bytes_max: usize) -> (usize, bool) {
-        let mut evm = Context::mainnet().build_mainnet_with_inspector(Bounded::new(NoOpInspector, false, bytes_max));
+        let mut evm =
+            Context::mainnet().build_mainnet_with_inspector(BoundedInspector::new(NoOpInspector, false, bytes_max));
         let transaction = TxEnv { kind, data: data.into(), gas_limit: 1_000_000, ..TxEnv::default() };
         let result = evm.inspect_one_tx(transaction);
         (evm.inspector.bytes(), matches!(result, Ok(ExecutionResult::Success { .. })))
     }
 
     #[test]
-    fn what_calls_return_is_counted() {
-        // The precompile there returns what it is given.
+    fn counts_call_output() {
+        // The identity precompile returns its input.
         let echo = TxKind::Call(Address::with_last_byte(4));
         let bytes = CALL_BYTES + 100 + 100;
         assert_eq!(count(echo, vec![1; 100], bytes), (bytes, true));
         assert_eq!(count(echo, vec![1; 100], bytes - 1), (bytes, false));
-        // PUSH2 1000 PUSH0 RETURN: a contract of a thousand zeros.
+        // PUSH2 1000 PUSH0 RETURN deploys 1,000 zero bytes.
         let code = vec![0x61, 0x03, 0xe8, 0x5f, 0xf3];
         assert_eq!(count(TxKind::Create, code, usize::MAX), (CALL_BYTES + 5 + 1_000, true));
     }

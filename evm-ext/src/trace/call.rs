@@ -1,12 +1,12 @@
-//! `debug_traceCall`: a call under a tracer.
+//! `debug_traceCall`: runs a call with a tracer.
 use super::{
     TRACE_BYTES_MAX, TraceError,
-    bounded::Bounded,
+    bounded::BoundedInspector,
     geth::{Tracer, inspector, is_exceeded, result},
     precompiles::{CALL_BYTES_MAX, PrecompileCalls},
-    replay::{Ran, StateBefore},
+    replay::{StateBefore, TracedRun},
 };
-use crate::{CallEnvironment, CallRequest, ExecutionError, call::Machine, context::PervadeContext, evm::PervadeEvm};
+use crate::{CallEnvironment, CallRequest, ExecutionError, call::CallRunner, context::PervadeContext, evm::PervadeEvm};
 use alloy_rpc_types_trace::geth::{GethDebugTracingOptions, GethTrace, mux::MuxFrame};
 use pervade_storage::StateView;
 use revm::{
@@ -16,10 +16,10 @@ use revm::{
 };
 use std::cell::RefCell;
 
-/// Traces a call as geth's `debug_traceCall` does. A call that reverts or halts has a trace like any other.
+/// Traces a call like geth's `debug_traceCall`. A call that reverts or halts still produces a trace.
 ///
 /// # Errors
-/// As [`crate::call`], and a tracer that does not exist or notes too much.
+/// Returns the errors of [`crate::call`]. Also returns an error if the tracer is unknown or the trace is too large.
 pub fn trace_call(
     environment: &CallEnvironment<'_>,
     request: &CallRequest,
@@ -36,10 +36,10 @@ pub fn trace_call(
             Ok(MuxFrame(traces.collect::<Result<_, TraceError>>()?).into())
         }
         Tracer::Precompiles => {
-            let inspector = Bounded::new(PrecompileCalls::default(), false, CALL_BYTES_MAX);
-            let mut machine = Machine::new(environment, inspector)?;
-            run_call(&mut machine, environment, request, environment.gas_max, Bounded::is_exceeded)?;
-            Ok(GethTrace::JS(machine.inspector_mut().inner.take()))
+            let inspector = BoundedInspector::new(PrecompileCalls::default(), false, CALL_BYTES_MAX);
+            let mut runner = CallRunner::new(environment, inspector)?;
+            run_call(&mut runner, environment, request, environment.gas_max, BoundedInspector::is_exceeded)?;
+            Ok(GethTrace::JS(runner.inspector_mut().inner.take()))
         }
     }
 }
@@ -50,18 +50,18 @@ fn trace(
     options: &GethDebugTracingOptions,
     bytes_left: &mut usize,
 ) -> Result<GethTrace, TraceError> {
-    let mut machine = Machine::new(environment, inspector(options, *bytes_left)?)?;
-    let outcome = run_call(&mut machine, environment, request, environment.gas_max, is_exceeded)?;
-    let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = machine.evm_mut();
+    let mut runner = CallRunner::new(environment, inspector(options, *bytes_left)?)?;
+    let outcome = run_call(&mut runner, environment, request, environment.gas_max, is_exceeded)?;
+    let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = runner.evm_mut();
     *bytes_left = bytes_left.saturating_sub(inspector.bytes());
     let Context { block, tx: transaction, journaled_state, .. } = ctx;
     let before = StateBefore(RefCell::new(&mut journaled_state.database));
-    result(Ran { inspector, transaction, block, outcome: &outcome, before }, None)
+    result(TracedRun { inspector, transaction, block, outcome: &outcome, before }, None)
 }
 
-/// Runs a request under the machine's inspector, with `gas_max` gas at most.
+/// Runs a request with the runner's inspector and at most `gas_max` gas.
 pub(super) fn run_call<'a, I>(
-    machine: &mut Machine<'a, I>,
+    runner: &mut CallRunner<'a, I>,
     environment: &CallEnvironment<'a>,
     request: &CallRequest,
     gas_max: u64,
@@ -71,10 +71,10 @@ where
     I: Inspector<PervadeContext<&'a StateView>, EthInterpreter>,
 {
     let gas_limit = request.gas.unwrap_or(gas_max).min(gas_max);
-    let transaction = machine.transaction(environment.spec.chain_id(), request, gas_limit)?;
-    match machine.inspect_with_state(transaction) {
+    let transaction = runner.transaction(environment.spec.chain_id(), request, gas_limit)?;
+    match runner.inspect_with_state(transaction) {
         Ok(outcome) => Ok(outcome),
-        Err(_) if is_exceeded(machine.inspector_mut()) => Err(TraceError::Size { limit: TRACE_BYTES_MAX }),
+        Err(_) if is_exceeded(runner.inspector_mut()) => Err(TraceError::Size { limit: TRACE_BYTES_MAX }),
         Err(error) => Err(ExecutionError::from(error).into()),
     }
 }

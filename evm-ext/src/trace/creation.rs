@@ -1,4 +1,4 @@
-//! Who created a contract.
+//! Finds the creator of a contract.
 use super::{TraceEnvironment, TraceError, replay::replay};
 use alloy_primitives::Address;
 use pervade_storage::RecoveredBlock;
@@ -8,13 +8,13 @@ use revm::{
     interpreter::{CreateInputs, CreateOutcome, interpreter::EthInterpreter},
 };
 
-/// Notes who created the contract at an address last.
-struct Creation {
+/// An inspector that records the last account to create the contract at an address.
+struct CreatorInspector {
     contract: Address,
     creator: Option<Address>,
 }
 
-impl<CTX: ContextTr> Inspector<CTX, EthInterpreter> for Creation {
+impl<CTX: ContextTr> Inspector<CTX, EthInterpreter> for CreatorInspector {
     fn create_end(&mut self, _: &mut CTX, inputs: &CreateInputs, outcome: &mut CreateOutcome) {
         if outcome.address == Some(self.contract) && outcome.result.result.is_ok() {
             self.creator = Some(inputs.caller());
@@ -22,30 +22,30 @@ impl<CTX: ContextTr> Inspector<CTX, EthInterpreter> for Creation {
     }
 }
 
-/// The position of the transaction of a block that created a contract, and the account that did it
-/// (`ots_getContractCreator`). Creations that were taken back do not count. The block runs once.
+/// Returns the index of the transaction in `block` that created a contract, and the creator (`ots_getContractCreator`).
+/// Reverted creations are ignored. The block is executed once.
 ///
 /// # Errors
-/// As [`crate::trace_transactions`].
+/// Returns the errors of [`crate::trace_transactions`].
 pub fn contract_creation(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
     contract: Address,
 ) -> Result<Option<(usize, Address)>, TraceError> {
-    let idle = || Creation { contract, creator: None };
+    let new_inspector = || CreatorInspector { contract, creator: None };
     let mut found = None;
-    let ended = replay(environment, block, 0..block.senders.len(), idle(), |turn| {
+    let ended = replay(environment, block, 0..block.senders.len(), new_inspector(), |replayed| {
         if found.is_some() {
             return Ok(());
         }
-        let index = turn.index;
-        let ran = turn.run(idle(), |_| false)?;
-        let account = ran.outcome.state.get(&contract);
-        let is_there = account.is_some_and(|it| !it.is_selfdestructed() && !it.info.is_empty_code_hash());
-        found = ran.inspector.creator.filter(|_| is_there).map(|creator| (index, creator));
+        let index = replayed.index;
+        let run = replayed.run(new_inspector(), |_| false)?;
+        let account = run.outcome.state.get(&contract);
+        let exists = account.is_some_and(|it| !it.is_selfdestructed() && !it.info.is_empty_code_hash());
+        found = run.inspector.creator.filter(|_| exists).map(|creator| (index, creator));
         Ok(())
     });
-    // What comes after it may take longer than there is time.
+    // Once the creator is found, a timeout in a later transaction does not matter.
     match found {
         Some(found) => Ok(Some(found)),
         None => ended.map(|()| None),

@@ -1,10 +1,10 @@
-//! geth's tracers, and the one of this project's precompiles.
+//! The geth-style tracers, including Pervade's precompile tracer.
 use super::{
     PRECOMPILE_TRACER, TraceEnvironment, TraceError,
-    bounded::Bounded,
-    names::Interface,
+    bounded::BoundedInspector,
+    decode::PrecompileAbi,
     precompiles::{CALL_BYTES_MAX, PrecompileCalls},
-    replay::{Ran, Turn, replay},
+    replay::{ReplayTransaction, TracedRun, replay},
 };
 use alloy_primitives::B256;
 use alloy_rpc_types_trace::geth::{
@@ -24,20 +24,20 @@ use revm_inspectors::tracing::{
 };
 use std::ops::Range;
 
-/// Memory that one request's traces may take: some 400,000 steps with stacks of ten words.
+/// The maximum memory for the traces of one request, enough for about 400,000 steps with ten stack items each.
 pub const TRACE_BYTES_MAX: usize = 256 << 20;
 
-/// What is asked for of each transaction.
+/// The tracer that a request selects.
 pub(super) enum Tracer {
-    /// One of geth's.
+    /// One of geth's built-in tracers.
     Geth(GethDebugTracingOptions),
-    /// Several of geth's: each runs the transaction for itself.
+    /// Several of geth's tracers. The transaction is executed once for each of them.
     Mux(Vec<(TracerType, GethDebugTracingOptions)>),
     Precompiles,
 }
 
 impl Tracer {
-    /// Reads options of `debug_trace…`.
+    /// Validates the options of a `debug_trace*` request and selects the tracer.
     pub(super) fn new(options: GethDebugTracingOptions) -> Result<Self, TraceError> {
         match &options.tracer {
             Some(TracerType::JsTracer(name)) if name == PRECOMPILE_TRACER => Ok(Self::Precompiles),
@@ -45,7 +45,8 @@ impl Tracer {
                 let known = "callTracer, flatCallTracer, prestateTracer, 4byteTracer, muxTracer, noopTracer";
                 let name: String = name.chars().take(40).collect();
                 Err(TraceError::Tracer(format!(
-                    "there is no tracer {name:?}: there are {known}, erc7562Tracer and {PRECOMPILE_TRACER}"
+                    "unknown tracer {name:?}; the supported tracers are {known}, erc7562Tracer and \
+                     {PRECOMPILE_TRACER}"
                 )))
             }
             Some(TracerType::BuiltInTracer(BuiltIn::MuxTracer)) => {
@@ -56,7 +57,7 @@ impl Tracer {
                         tracer_config: config.unwrap_or_default(),
                         ..GethDebugTracingOptions::default()
                     };
-                    // Refused before anything runs.
+                    // Reject invalid options before executing anything.
                     DebugInspector::new(options.clone()).map_err(invalid)?;
                     Ok((tracer, options))
                 });
@@ -74,10 +75,11 @@ fn invalid(error: impl std::fmt::Display) -> TraceError {
     TraceError::Tracer(error.to_string())
 }
 
-/// Traces transactions of a block as geth's `debug_traceTransaction` does, and hands out each when it is done.
+/// Traces the `wanted` transactions of a block like geth's `debug_traceTransaction`, and passes each trace to `each`.
 ///
 /// # Errors
-/// A tracer that does not exist, a time or size limit, a failed read, and what `each` answers.
+/// Returns an error if the tracer is unknown, a time or size limit is exceeded, the state cannot be read, or `each`
+/// fails.
 pub fn trace_transactions(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
@@ -87,31 +89,31 @@ pub fn trace_transactions(
 ) -> Result<(), TraceError> {
     let tracer = Tracer::new(options)?;
     if let Tracer::Precompiles = tracer {
-        let idle = || Bounded::new(PrecompileCalls::default(), false, CALL_BYTES_MAX);
-        return replay(environment, block, wanted, idle(), |turn| {
-            let index = turn.index;
-            let calls = turn.run(idle(), Bounded::is_exceeded)?.inspector.inner.take();
+        let idle = || BoundedInspector::new(PrecompileCalls::default(), false, CALL_BYTES_MAX);
+        return replay(environment, block, wanted, idle(), |replayed| {
+            let index = replayed.index;
+            let calls = replayed.run(idle(), BoundedInspector::is_exceeded)?.inspector.inner.take();
             each(index, GethTrace::JS(calls))
         });
     }
-    let idle = Bounded::new(DebugInspector::Noop(Default::default()), false, TRACE_BYTES_MAX);
+    let idle = BoundedInspector::new(DebugInspector::Noop(Default::default()), false, TRACE_BYTES_MAX);
     let mut bytes_left = TRACE_BYTES_MAX;
-    replay(environment, block, wanted, idle, |turn| {
-        let place = TransactionContext::default()
+    replay(environment, block, wanted, idle, |replayed| {
+        let transaction_context = TransactionContext::default()
             .with_block_hash(block.hash)
-            .with_tx_index(turn.index)
-            .with_tx_hash(hash(block, turn.index));
+            .with_tx_index(replayed.index)
+            .with_tx_hash(hash(block, replayed.index));
         let trace = match &tracer {
-            Tracer::Geth(options) => trace(turn, options, place, &mut bytes_left)?,
+            Tracer::Geth(options) => trace(replayed, options, transaction_context, &mut bytes_left)?,
             Tracer::Mux(tracers) => {
-                let traces = tracers
-                    .iter()
-                    .map(|(tracer, options)| Ok((tracer.clone(), trace(turn, options, place, &mut bytes_left)?)));
+                let traces = tracers.iter().map(|(tracer, options)| {
+                    Ok((tracer.clone(), trace(replayed, options, transaction_context, &mut bytes_left)?))
+                });
                 MuxFrame(traces.collect::<Result<_, TraceError>>()?).into()
             }
             Tracer::Precompiles => GethTrace::default(),
         };
-        each(turn.index, trace)
+        each(replayed.index, trace)
     })
 }
 
@@ -120,21 +122,21 @@ fn hash(block: &RecoveredBlock, index: usize) -> B256 {
 }
 
 fn trace(
-    turn: &mut Turn<'_, '_, Bounded<DebugInspector>>,
+    replayed: &mut ReplayTransaction<'_, '_, BoundedInspector<DebugInspector>>,
     options: &GethDebugTracingOptions,
-    place: TransactionContext,
+    transaction_context: TransactionContext,
     bytes_left: &mut usize,
 ) -> Result<GethTrace, TraceError> {
-    let ran = turn.run(inspector(options, *bytes_left)?, is_exceeded)?;
-    *bytes_left = bytes_left.saturating_sub(ran.inspector.bytes());
-    result(ran, Some(place))
+    let run = replayed.run(inspector(options, *bytes_left)?, is_exceeded)?;
+    *bytes_left = bytes_left.saturating_sub(run.inspector.bytes());
+    result(run, Some(transaction_context))
 }
 
-/// An inspector with limits for what an option names.
+/// Creates a size-limited inspector for the tracer in `options`.
 pub(super) fn inspector(
     options: &GethDebugTracingOptions,
     bytes_max: usize,
-) -> Result<Bounded<DebugInspector>, TraceError> {
+) -> Result<BoundedInspector<DebugInspector>, TraceError> {
     let limits = TraceLimits::default().set_max_recorded_bytes(Some(bytes_max)).set_behavior(TraceLimitBehavior::Halt);
     let inner = match DebugInspector::new(options.clone()).map_err(invalid)? {
         DebugInspector::CallTracer(inner, config) => DebugInspector::CallTracer(inner.with_limits(limits), config),
@@ -148,21 +150,21 @@ pub(super) fn inspector(
         DebugInspector::Default(inner, config) => DebugInspector::Default(inner.with_limits(limits), config),
         other => other,
     };
-    let notes_steps = matches!(inner, DebugInspector::Default(..) | DebugInspector::Erc7562Tracer(..));
+    let records_steps = matches!(inner, DebugInspector::Default(..) | DebugInspector::Erc7562Tracer(..));
     let excludes = tracing(&inner).is_some_and(|inner| inner.config().exclude_precompile_calls);
-    let bounded = Bounded::new(inner, notes_steps, bytes_max);
-    Ok(if excludes { bounded.before_calls(exclude_ethereums) } else { bounded })
+    let bounded = BoundedInspector::new(inner, records_steps, bytes_max);
+    Ok(if excludes { bounded.before_calls(exclude_ethereum_precompiles) } else { bounded })
 }
 
-/// The flat tracer leaves out calls of Ethereum's precompiles, unless they are asked for. This project's stay.
-fn exclude_ethereums(inspector: &mut DebugInspector, inputs: &CallInputs) {
+/// Makes the flat call tracer omit calls to Ethereum's precompiles, but keep those to Pervade's.
+fn exclude_ethereum_precompiles(inspector: &mut DebugInspector, inputs: &CallInputs) {
     if let DebugInspector::FlatCallTracer(inner) = inspector {
-        inner.config_mut().exclude_precompile_calls = Interface::at(&inputs.bytecode_address).is_none();
+        inner.config_mut().exclude_precompile_calls = PrecompileAbi::at(&inputs.bytecode_address).is_none();
     }
 }
 
-/// Whether a run ended because its trace grew too large.
-pub(super) fn is_exceeded(inspector: &Bounded<DebugInspector>) -> bool {
+/// Returns whether execution was aborted because the trace grew too large.
+pub(super) fn is_exceeded(inspector: &BoundedInspector<DebugInspector>) -> bool {
     inspector.is_exceeded() || tracing(&inspector.inner).is_some_and(TracingInspector::limit_exceeded)
 }
 
@@ -177,23 +179,23 @@ fn tracing(inspector: &DebugInspector) -> Option<&TracingInspector> {
     }
 }
 
-/// The trace that an inspector made.
+/// Builds the trace from a completed run.
 pub(super) fn result(
-    ran: Ran<'_, '_, Bounded<DebugInspector>>,
-    place: Option<TransactionContext>,
+    run: TracedRun<'_, '_, BoundedInspector<DebugInspector>>,
+    transaction_context: Option<TransactionContext>,
 ) -> Result<GethTrace, TraceError> {
-    let Ran { inspector, transaction, block, outcome, mut before } = ran;
+    let TracedRun { inspector, transaction, block, outcome, mut before } = run;
     if let DebugInspector::Default(inner, options) = &inspector.inner
         && transaction.caller == SYSTEM_ACCOUNT
     {
         return Ok(steps_of_callback(inner, *options, &outcome.result).into());
     }
-    let trace = inspector.inner.get_result(place, transaction, block, outcome, &mut before);
+    let trace = inspector.inner.get_result(transaction_context, transaction, block, outcome, &mut before);
     match trace {
         Ok(mut trace) => {
             match &mut trace {
-                GethTrace::CallTracer(frame) => explain(frame),
-                GethTrace::Default(frame) => frame.struct_logs.iter_mut().for_each(leave_out_nothing),
+                GethTrace::CallTracer(frame) => add_revert_reasons(frame),
+                GethTrace::Default(frame) => frame.struct_logs.iter_mut().for_each(omit_empty_fields),
                 _ => {}
             }
             Ok(trace)
@@ -203,8 +205,9 @@ pub(super) fn result(
     }
 }
 
-/// The steps of a system transaction are those of the contract that the precompile calls. The builder begins with the outermost call
-/// and goes where its instructions lead, but a precompile has none.
+/// Returns the steps of a system transaction, which are those of the contract that the precompile calls. The trace
+/// builder starts at the outermost call and follows its instructions. A precompile has none, so the contract's call is
+/// moved to the root.
 fn steps_of_callback(
     inspector: &TracingInspector,
     options: GethDefaultTracingOptions,
@@ -217,26 +220,23 @@ fn steps_of_callback(
     let output = result.output().cloned().unwrap_or_default();
     let mut frame = GethTraceBuilder::new(nodes).geth_traces(result.tx_gas_used(), output, options);
     frame.failed = !result.is_success();
-    frame.struct_logs.iter_mut().for_each(leave_out_nothing);
+    frame.struct_logs.iter_mut().for_each(omit_empty_fields);
     frame
 }
 
-/// As geth, which leaves out of a step what is empty.
-fn leave_out_nothing(step: &mut StructLog) {
+/// Omits the empty fields of a step, as geth does.
+fn omit_empty_fields(step: &mut StructLog) {
     step.refund_counter = step.refund_counter.filter(|refund| *refund > 0);
     step.memory = step.memory.take().filter(|memory| !memory.is_empty());
     step.return_data = step.return_data.take().filter(|data| !data.is_empty());
     step.storage = step.storage.take().filter(|storage| !storage.is_empty());
 }
 
-/// Gives the reverts of precompiles their reason, which geth does only for Solidity's own errors.
-fn explain(frame: &mut CallFrame) {
-    if frame.error.is_some()
-        && frame.revert_reason.is_none()
-        && let Some(interface) = frame.to.as_ref().and_then(Interface::at)
-        && let Some((error, arguments)) = frame.output.as_ref().and_then(|output| interface.error(output))
+/// Adds a revert reason to reverted precompile calls. geth decodes only Solidity's built-in errors.
+fn add_revert_reasons(frame: &mut CallFrame) {
+    if frame.error.is_some() && frame.revert_reason.is_none() && frame.to.as_ref().and_then(PrecompileAbi::at).is_some()
     {
-        frame.revert_reason = Some(format!("{}{arguments}", error.name));
+        frame.revert_reason = frame.output.as_ref().and_then(|output| pervade_contracts::explain_revert(output));
     }
-    frame.calls.iter_mut().for_each(explain);
+    frame.calls.iter_mut().for_each(add_revert_reasons);
 }

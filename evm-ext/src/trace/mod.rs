@@ -1,18 +1,19 @@
-//! Traces: transactions of a block run once more, under inspectors that note what they do.
+//! Traces transactions by re-executing their block with an inspector.
 //!
 //! ```text
-//! block, state of its parent --> transactions before: as they ran ──┐
-//!                                the wanted ones: under a tracer ───┴--> trace of each
+//! block, parent state --> earlier transactions: executed without a tracer ──┐
+//!                         requested transactions: executed with a tracer ───┴--> one trace each
 //! ```
 //!
-//! The tracers are those of the library `revm-inspectors`, which knows the forms of geth, Parity and Otterscan. System
-//! transactions and precompiles are traced like any other: a precompile is a callee without instructions, and
-//! [`PRECOMPILE_TRACER`] says which of its functions was called, with what, and what it changed. Nothing is kept.
+//! The tracers come from `revm-inspectors`, which supports the geth, Parity and Otterscan formats. System transactions
+//! are traced like any other transaction, and a precompile appears as a callee without instructions.
+//! [`PRECOMPILE_TRACER`] decodes the function, arguments and storage changes of precompile calls. Traces are not
+//! stored.
 mod bounded;
 mod call;
 mod creation;
+mod decode;
 mod geth;
-mod names;
 mod parity;
 mod precompiles;
 mod replay;
@@ -20,7 +21,6 @@ mod replay;
 pub use call::trace_call;
 pub use creation::contract_creation;
 pub use geth::{TRACE_BYTES_MAX, trace_transactions};
-pub(crate) use names::precompile_error;
 pub use parity::{call_entries, call_traces, flat_traces, internal_operations, replay_traces};
 pub use precompiles::PRECOMPILE_TRACER;
 
@@ -29,35 +29,35 @@ use pervade_chainspec::ChainSpec;
 use pervade_storage::StateView;
 use std::time::Duration;
 
-/// Where and within which limits a block is traced.
+/// The state and limits with which a block is traced.
 #[derive(Clone, Copy)]
 pub struct TraceEnvironment<'a> {
-    /// The chain.
+    /// The chain specification.
     pub spec: &'a ChainSpec,
-    /// State after the block's parent.
+    /// The state after the block's parent.
     pub view: &'a StateView,
-    /// The block is one of proof of stake, or of this project's own consensus.
+    /// Whether post-merge rules apply to the block.
     pub merged: bool,
-    /// The whole work is stopped after this time.
+    /// The time after which tracing is aborted.
     pub time_max: Duration,
 }
 
-/// Why there is no trace.
+/// The reason why tracing failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
-    /// The tracer or its settings are none.
+    /// The tracer is unknown or its options are invalid.
     #[error("{0}")]
     Tracer(String),
-    /// The trace would take too much memory.
-    #[error("the trace exceeds {limit} bytes: trace one transaction, or leave out memory and stack")]
+    /// The trace would use too much memory.
+    #[error("the trace exceeds {limit} bytes; trace a single transaction, or disable memory and stack capture")]
     Size {
-        /// Bytes.
+        /// The size limit, in bytes.
         limit: usize,
     },
-    /// The block does not run as it did: the data directory is damaged.
+    /// A stored block failed to re-execute, which means that the data directory is corrupt.
     #[error(transparent)]
     Block(#[from] BlockError),
-    /// A call that cannot be made, or the time is over.
+    /// The call is invalid, tracing timed out, or the state could not be read.
     #[error(transparent)]
     Execution(#[from] ExecutionError),
 }

@@ -1,12 +1,12 @@
-//! Parity's and Otterscan's views of transactions.
+//! Traces in the Parity and Otterscan formats.
 use super::{
     TRACE_BYTES_MAX, TraceEnvironment, TraceError,
-    bounded::Bounded,
+    bounded::BoundedInspector,
     call::run_call,
-    names::Interface,
-    replay::{Ran, StateBefore, replay},
+    decode::PrecompileAbi,
+    replay::{StateBefore, TracedRun, replay},
 };
-use crate::{CallEnvironment, CallRequest, call::Machine, evm::PervadeEvm};
+use crate::{CallEnvironment, CallRequest, call::CallRunner, evm::PervadeEvm};
 use alloy_primitives::{Bytes, map::HashSet};
 use alloy_rpc_types_eth::TransactionInfo;
 use alloy_rpc_types_trace::{
@@ -24,50 +24,50 @@ use revm_inspectors::{
 };
 use std::{cell::RefCell, ops::Range};
 
-/// An inspector that leaves out calls of Ethereum's precompiles, as Parity did, but not of this project's.
-fn inspector(config: TracingInspectorConfig, bytes_max: usize) -> Bounded<TracingInspector> {
+/// Creates an inspector that omits calls to Ethereum's precompiles, as Parity did, but keeps those to Pervade's.
+fn inspector(config: TracingInspectorConfig, bytes_max: usize) -> BoundedInspector<TracingInspector> {
     let limits = TraceLimits::default().set_max_recorded_bytes(Some(bytes_max)).set_behavior(TraceLimitBehavior::Halt);
-    let notes_steps = config.record_steps;
-    Bounded::new(TracingInspector::new(config).with_limits(limits), notes_steps, bytes_max).before_calls(
+    let records_steps = config.record_steps;
+    BoundedInspector::new(TracingInspector::new(config).with_limits(limits), records_steps, bytes_max).before_calls(
         |inner, inputs| {
-            inner.config_mut().exclude_precompile_calls = Interface::at(&inputs.bytecode_address).is_none();
+            inner.config_mut().exclude_precompile_calls = PrecompileAbi::at(&inputs.bytecode_address).is_none();
         },
     )
 }
 
-fn is_exceeded(inspector: &Bounded<TracingInspector>) -> bool {
+fn is_exceeded(inspector: &BoundedInspector<TracingInspector>) -> bool {
     inspector.is_exceeded() || inspector.inner.limit_exceeded()
 }
 
-/// Runs wanted transactions under a tracing inspector, and hands out what there is after each.
+/// Runs the `wanted` transactions with a tracing inspector and passes each completed run to `each`.
 fn traced(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
     wanted: Range<usize>,
     config: TracingInspectorConfig,
-    mut each: impl FnMut(usize, Ran<'_, '_, Bounded<TracingInspector>>) -> Result<(), TraceError>,
+    mut each: impl FnMut(usize, TracedRun<'_, '_, BoundedInspector<TracingInspector>>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
     let mut bytes_left = TRACE_BYTES_MAX;
-    replay(environment, block, wanted, inspector(config, 0), |turn| {
-        let index = turn.index;
-        let ran = turn.run(inspector(config, bytes_left), is_exceeded)?;
-        bytes_left = bytes_left.saturating_sub(ran.inspector.bytes());
-        each(index, ran)
+    replay(environment, block, wanted, inspector(config, 0), |replayed| {
+        let index = replayed.index;
+        let run = replayed.run(inspector(config, bytes_left), is_exceeded)?;
+        bytes_left = bytes_left.saturating_sub(run.inspector.bytes());
+        each(index, run)
     })
 }
 
-/// The calls of wanted transactions in a flat list each, with their places (`trace_transaction`, `trace_block`).
+/// Passes the flat list of calls of each `wanted` transaction to `each` (`trace_transaction`, `trace_block`).
 ///
 /// # Errors
-/// As [`crate::trace_transactions`].
+/// Returns the errors of [`crate::trace_transactions`].
 pub fn flat_traces(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
     wanted: Range<usize>,
     mut each: impl FnMut(usize, Vec<LocalizedTransactionTrace>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
-    traced(environment, block, wanted, TracingInspectorConfig::default_parity(), |index, ran| {
-        let place = TransactionInfo {
+    traced(environment, block, wanted, TracingInspectorConfig::default_parity(), |index, run| {
+        let info = TransactionInfo {
             hash: block.block.body.transactions.get(index).map(|transaction| *transaction.tx_hash()),
             index: u64::try_from(index).ok(),
             block_hash: Some(block.hash),
@@ -75,15 +75,16 @@ pub fn flat_traces(
             base_fee: block.header().base_fee_per_gas,
             ..TransactionInfo::default()
         };
-        let traces = std::mem::take(&mut ran.inspector.inner).into_parity_builder();
-        each(index, traces.into_localized_transaction_traces(place))
+        let traces = std::mem::take(&mut run.inspector.inner).into_parity_builder();
+        each(index, traces.into_localized_transaction_traces(info))
     })
 }
 
-/// Calls, steps and changes of the state, as far as they are asked for (`trace_replay…`).
+/// Passes the calls, steps and state changes of each `wanted` transaction to `each`, as selected by `types`
+/// (`trace_replay*`).
 ///
 /// # Errors
-/// As [`crate::trace_transactions`].
+/// Returns the errors of [`crate::trace_transactions`].
 pub fn replay_traces(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
@@ -91,8 +92,8 @@ pub fn replay_traces(
     types: &HashSet<TraceType>,
     mut each: impl FnMut(usize, TraceResults) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
-    traced(environment, block, wanted, TracingInspectorConfig::from_parity_config(types), |index, ran| {
-        let Ran { inspector, outcome, before, .. } = ran;
+    traced(environment, block, wanted, TracingInspectorConfig::from_parity_config(types), |index, run| {
+        let TracedRun { inspector, outcome, before, .. } = run;
         each(index, results(&mut inspector.inner, outcome, types, before)?)
     })
 }
@@ -107,26 +108,26 @@ fn results(
     Ok(traces.into_trace_results_with_state(outcome, types, before)?)
 }
 
-/// As [`replay_traces`], of calls (`trace_call`, `trace_callMany`): each on the state that those before it leave,
-/// and with the gas that they leave of the environment's.
+/// Like [`replay_traces`], but for calls (`trace_call`, `trace_callMany`). Each call runs on the state left by the
+/// previous ones, and all calls share the environment's gas cap.
 ///
 /// # Errors
-/// As [`crate::trace_call`].
+/// Returns the errors of [`crate::trace_call`].
 pub fn call_traces(
     environment: &CallEnvironment<'_>,
     calls: &[(CallRequest, HashSet<TraceType>)],
 ) -> Result<Vec<TraceResults>, TraceError> {
-    let mut machine = Machine::new(environment, inspector(TracingInspectorConfig::none(), 0))?;
-    let begin = machine.evm().ctx.block.clone();
+    let mut runner = CallRunner::new(environment, inspector(TracingInspectorConfig::none(), 0))?;
+    let initial_block = runner.evm().ctx.block.clone();
     let (mut bytes_left, mut gas_left) = (TRACE_BYTES_MAX, environment.gas_max);
     let mut trace = |(request, types): &(CallRequest, HashSet<TraceType>)| {
-        *machine.inspector_mut() = inspector(TracingInspectorConfig::from_parity_config(types), bytes_left);
-        // A free call sees no base fee, the next one may.
-        machine.evm_mut().ctx.block = begin.clone();
-        let outcome = run_call(&mut machine, environment, request, gas_left, is_exceeded)?;
+        *runner.inspector_mut() = inspector(TracingInspectorConfig::from_parity_config(types), bytes_left);
+        // Restore the base fee, which a previous call without fees may have set to zero.
+        runner.evm_mut().ctx.block = initial_block.clone();
+        let outcome = run_call(&mut runner, environment, request, gas_left, is_exceeded)?;
         gas_left = gas_left.saturating_sub(outcome.result.tx_gas_used());
-        bytes_left = bytes_left.saturating_sub(machine.inspector_mut().bytes());
-        let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = machine.evm_mut();
+        bytes_left = bytes_left.saturating_sub(runner.inspector_mut().bytes());
+        let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = runner.evm_mut();
         let Context { journaled_state, .. } = ctx;
         let before = StateBefore(RefCell::new(&mut journaled_state.database));
         let traces = results(&mut inspector.inner, &outcome, types, before)?;
@@ -136,10 +137,10 @@ pub fn call_traces(
     calls.iter().map(&mut trace).collect()
 }
 
-/// The calls of a transaction as Otterscan shows them, and what the transaction returned.
+/// Returns the calls of a transaction in Otterscan's format, and the transaction's output.
 ///
 /// # Errors
-/// As [`crate::trace_transactions`].
+/// Returns the errors of [`crate::trace_transactions`].
 pub fn call_entries(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
@@ -147,8 +148,8 @@ pub fn call_entries(
 ) -> Result<(Vec<TraceEntry>, Bytes), TraceError> {
     let mut found = (Vec::new(), Bytes::new());
     let config = TracingInspectorConfig::default_parity();
-    traced(environment, block, index..index.saturating_add(1), config, |_, ran| {
-        let nodes = ran.inspector.inner.traces().nodes().iter().filter(|node| !node.is_precompile());
+    traced(environment, block, index..index.saturating_add(1), config, |_, run| {
+        let nodes = run.inspector.inner.traces().nodes().iter().filter(|node| !node.is_precompile());
         let entries = nodes.map(|node| {
             let trace = &node.trace;
             let value = (!matches!(trace.kind, CallKind::StaticCall | CallKind::DelegateCall)).then_some(trace.value);
@@ -162,25 +163,26 @@ pub fn call_entries(
                 output: trace.output.clone(),
             }
         });
-        found = (entries.collect(), ran.outcome.result.output().cloned().unwrap_or_default());
+        found = (entries.collect(), run.outcome.result.output().cloned().unwrap_or_default());
         Ok(())
     })?;
     Ok(found)
 }
 
-/// Transfers of value, creations and self-destructions inside a transaction (`ots_getInternalOperations`).
+/// Returns the value transfers, creations and self-destructs inside a transaction (`ots_getInternalOperations`).
 ///
 /// # Errors
-/// As [`crate::trace_transactions`].
+/// Returns the errors of [`crate::trace_transactions`].
 pub fn internal_operations(
     environment: &TraceEnvironment<'_>,
     block: &RecoveredBlock,
     index: usize,
 ) -> Result<Vec<InternalOperation>, TraceError> {
-    let idle = || Bounded::new(InternalOperationsInspector::default(), false, TRACE_BYTES_MAX);
+    let idle = || BoundedInspector::new(InternalOperationsInspector::default(), false, TRACE_BYTES_MAX);
     let mut found = Vec::new();
-    replay(environment, block, index..index.saturating_add(1), idle(), |turn| {
-        found = std::mem::take(&mut turn.run(idle(), Bounded::is_exceeded)?.inspector.inner).into_operations();
+    replay(environment, block, index..index.saturating_add(1), idle(), |replayed| {
+        found =
+            std::mem::take(&mut replayed.run(idle(), BoundedInspector::is_exceeded)?.inspector.inner).into_operations();
         Ok(())
     })?;
     Ok(found)

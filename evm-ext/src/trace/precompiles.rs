@@ -1,9 +1,11 @@
-//! [`PrecompileCalls`]: what this project's precompiles did in a transaction, by function.
+//! [`PrecompileCalls`]: a tracer that decodes a transaction's calls to Pervade's precompiles.
 use super::{
     TRACE_BYTES_MAX,
-    names::{Interface, arguments, outputs},
+    decode::{PrecompileAbi, arguments, outputs},
 };
+use crate::context::Control;
 use alloy_primitives::{Address, U256};
+use pervade_precompiles::PrecompileRevert;
 use revm::{
     Inspector, JournalEntry,
     context_interface::{ContextTr, JournalTr},
@@ -14,47 +16,47 @@ use revm::{
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Name of the tracer that shows the functions of precompiles that a transaction called: arguments, result or error, logs,
-/// storage.
+/// The name of the tracer that shows each precompile call with its function, arguments, result or error, logs and
+/// storage changes.
 pub const PRECOMPILE_TRACER: &str = "precompileTracer";
-/// What calls may take and return in all, bytes: with the names and texts of its values it needs several times as much.
+/// The maximum total size of call inputs and outputs, in bytes. Their decoded JSON is several times larger.
 pub(super) const CALL_BYTES_MAX: usize = TRACE_BYTES_MAX / 8;
 
-/// Calls of precompiles, in their order.
+/// An inspector that records precompile calls in order.
 #[derive(Debug, Default)]
 pub(super) struct PrecompileCalls {
     calls: Vec<Value>,
-    /// For each open frame, what is known of it if it is a precompile's.
-    frames: Vec<Option<Open>>,
+    /// One entry per open call frame, which is `None` unless the callee is a precompile.
+    frames: Vec<Option<OpenCall>>,
 }
 
 #[derive(Debug)]
-struct Open {
-    /// Position among the calls.
+struct OpenCall {
+    /// The index of the call in `calls`.
     index: usize,
-    /// Changes before it.
+    /// The length of the journal when the call started.
     journal_length: usize,
     logs: Vec<Value>,
 }
 
 impl PrecompileCalls {
-    /// The calls as JSON.
+    /// Takes the recorded calls as a JSON array.
     pub(super) fn take(&mut self) -> Value {
         Value::Array(std::mem::take(&mut self.calls))
     }
 }
 
-impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX, EthInterpreter> for PrecompileCalls {
+impl<CTX: ContextTr<Journal: JournalExt, Chain = Control>> Inspector<CTX, EthInterpreter> for PrecompileCalls {
     fn log(&mut self, _: &mut CTX, log: Log) {
         if let Some(Some(frame)) = self.frames.last_mut()
-            && let Some(event) = Interface::at(&log.address).and_then(|interface| interface.event(&log))
+            && let Some(event) = PrecompileAbi::at(&log.address).and_then(|interface| interface.event(&log))
         {
             frame.logs.push(event);
         }
     }
 
     fn call(&mut self, context: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
-        let open = Interface::at(&inputs.bytecode_address).map(|interface| {
+        let open = PrecompileAbi::at(&inputs.bytecode_address).map(|interface| {
             let input = inputs.input.bytes(context);
             let function = interface.function(&input);
             self.calls.push(json!({
@@ -66,7 +68,7 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX, EthInterpreter> for Pre
                 "input": input,
             }));
             let journal_length = context.journal().journal().len();
-            Open { index: self.calls.len().saturating_sub(1), journal_length, logs: Vec::new() }
+            OpenCall { index: self.calls.len().saturating_sub(1), journal_length, logs: Vec::new() }
         });
         self.frames.push(open);
         None
@@ -74,7 +76,7 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX, EthInterpreter> for Pre
 
     fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
         let Some(Some(open)) = self.frames.pop() else { return };
-        let Some(interface) = Interface::at(&inputs.bytecode_address) else { return };
+        let Some(interface) = PrecompileAbi::at(&inputs.bytecode_address) else { return };
         let Some(Value::Object(call)) = self.calls.get_mut(open.index) else { return };
         let (result, output) = (&outcome.result.result, &outcome.result.output);
         call.insert("gasUsed".into(), json!(format!("{:#x}", outcome.result.gas.total_gas_spent())));
@@ -85,21 +87,23 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX, EthInterpreter> for Pre
             call.insert("logs".into(), open.logs.into());
             call.insert("storage".into(), storage(context, open.journal_length));
         } else {
-            let said =
-                interface.error(output).map(|(error, arguments)| json!({ "name": error.name, "arguments": arguments }));
+            let decoded = interface.error(output).map(|(error, arguments)| {
+                let revert = PrecompileRevert { data: output.clone(), diagnostic: context.chain().diagnostic(output) };
+                json!({ "name": error.name, "arguments": arguments, "message": revert.to_string() })
+            });
             let reason = || json!({ "name": crate::revert_reason(output).unwrap_or_else(|| format!("{result:?}")) });
-            call.insert("error".into(), said.unwrap_or_else(reason));
+            call.insert("error".into(), decoded.unwrap_or_else(reason));
         }
     }
 }
 
-/// Slots of precompiles that changed since then: what they were, what they are.
+/// Returns the old and new values of the precompile slots that changed since the journal had `journal_length` entries.
 fn storage<CTX: ContextTr<Journal: JournalExt>>(context: &CTX, journal_length: usize) -> Value {
     let journal = context.journal_ref();
     let mut changed: BTreeMap<(Address, U256), U256> = BTreeMap::new();
     for entry in journal.journal().get(journal_length..).unwrap_or_default() {
         if let JournalEntry::StorageChanged { address, key, had_value } = entry
-            && Interface::at(address).is_some()
+            && PrecompileAbi::at(address).is_some()
         {
             changed.entry((*address, *key)).or_insert(*had_value);
         }

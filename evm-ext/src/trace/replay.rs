@@ -1,4 +1,4 @@
-//! A block once more: transactions before the wanted ones run as they did, the wanted ones as often as it takes.
+//! Re-executes a block for tracing.
 use super::{TRACE_BYTES_MAX, TraceEnvironment, TraceError};
 use crate::{
     BlockError, ExecutionError,
@@ -26,9 +26,10 @@ use revm::{
 };
 use std::{cell::RefCell, ops::Range, time::Instant};
 
-/// A transaction whose turn it is. It can be run several times: nothing is applied before the next one's turn.
-pub(super) struct Turn<'t, 'a, I> {
-    /// Position in the block.
+/// The next transaction to replay. It can be run several times, because its changes are applied only when the replay
+/// moves on.
+pub(super) struct ReplayTransaction<'t, 'a, I> {
+    /// The index of the transaction in the block.
     pub(super) index: usize,
     executor: &'t mut BlockExecutor<'a, &'a StateView, I>,
     environment: TraceEnvironment<'a>,
@@ -38,8 +39,8 @@ pub(super) struct Turn<'t, 'a, I> {
     outcome: Option<ResultAndState<HaltReason>>,
 }
 
-/// What is to be known after a run.
-pub(super) struct Ran<'r, 'a, I> {
+/// The inspector, inputs and outcome of a traced run.
+pub(super) struct TracedRun<'r, 'a, I> {
     pub(super) inspector: &'r mut I,
     pub(super) transaction: &'r TxEnv,
     pub(super) block: &'r BlockEnv,
@@ -48,13 +49,13 @@ pub(super) struct Ran<'r, 'a, I> {
     pub(super) before: StateBefore<'r, &'a StateView>,
 }
 
-/// Runs a block's transactions up to the last wanted one, and hands each wanted one to `each`.
+/// Replays a block up to the last `wanted` transaction, and passes each `wanted` transaction to `each`.
 pub(super) fn replay<'a, I>(
     environment: &TraceEnvironment<'a>,
     block: &RecoveredBlock,
     wanted: Range<usize>,
     idle: I,
-    mut each: impl FnMut(&mut Turn<'_, 'a, I>) -> Result<(), TraceError>,
+    mut each: impl FnMut(&mut ReplayTransaction<'_, 'a, I>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError>
 where
     I: Inspector<PervadeContext<&'a StateView>, EthInterpreter>,
@@ -64,31 +65,42 @@ where
     let control = Control::until(Instant::now().checked_add(time_max).unwrap_or_else(Instant::now));
     let mut executor = BlockExecutor::with_inspector(spec, header, merged, BlockState::new(view), idle, control)?;
     executor.start(header)?;
-    let users = system::user_transactions(spec, block);
+    let user_count = system::user_transactions(spec, block);
     let transactions = block.block.body.transactions.iter().zip(&block.senders);
     for (index, (transaction, sender)) in transactions.enumerate().take(wanted.end) {
-        if index == users {
-            // Takes the tail's work off its queue; the tail itself is in the block.
+        if index == user_count {
+            // Dequeue the scheduled calls. The result is unused, because the block already has their transactions.
             executor.system_transactions()?;
         }
-        let (sender, is_system) = (*sender, index >= users);
+        let (sender, is_system) = (*sender, index >= user_count);
         let environment = *environment;
-        let mut turn =
-            Turn { index, executor: &mut executor, environment, transaction, sender, is_system, outcome: None };
+        let mut replayed = ReplayTransaction {
+            index,
+            executor: &mut executor,
+            environment,
+            transaction,
+            sender,
+            is_system,
+            outcome: None,
+        };
         if wanted.contains(&index) {
-            each(&mut turn)?;
+            each(&mut replayed)?;
         }
-        turn.apply()?;
+        replayed.apply()?;
     }
     Ok(())
 }
 
-impl<'a, I> Turn<'_, 'a, I>
+impl<'a, I> ReplayTransaction<'_, 'a, I>
 where
     I: Inspector<PervadeContext<&'a StateView>, EthInterpreter>,
 {
-    /// Runs the transaction under an inspector, which `is_exceeded` tells to have noted too much.
-    pub(super) fn run(&mut self, inspector: I, is_exceeded: fn(&I) -> bool) -> Result<Ran<'_, 'a, I>, TraceError> {
+    /// Runs the transaction with an inspector. `is_exceeded` checks whether the inspector hit its size limit.
+    pub(super) fn run(
+        &mut self,
+        inspector: I,
+        is_exceeded: fn(&I) -> bool,
+    ) -> Result<TracedRun<'_, 'a, I>, TraceError> {
         let evm = self.executor.evm_mut();
         evm.inspector = inspector;
         let result = match (self.is_system, self.environment.spec.pervade_shared()) {
@@ -122,7 +134,7 @@ where
         let Evm { ctx, inspector, .. } = self.executor.evm_mut();
         let Context { block, tx, journaled_state, .. } = ctx;
         let before = StateBefore(RefCell::new(&mut journaled_state.database));
-        Ok(Ran { inspector, transaction: tx, block, outcome, before })
+        Ok(TracedRun { inspector, transaction: tx, block, outcome, before })
     }
 
     fn apply(self) -> Result<(), TraceError> {
@@ -143,7 +155,8 @@ where
     }
 }
 
-/// Every transaction of a stored block ran before, so what fails now is the time, or the disk.
+/// Converts the error of a replayed transaction. The transaction succeeded before, so the cause is a timeout or a
+/// storage failure.
 fn failed<I>(
     executor: &mut BlockExecutor<'_, &StateView, I>,
     environment: &TraceEnvironment<'_>,
@@ -160,7 +173,7 @@ fn failed<I>(
     }
 }
 
-/// The state of a block between two transactions, as tracers read it.
+/// A read-only view for tracers of the state between two transactions.
 pub(super) struct StateBefore<'s, R>(pub(super) RefCell<&'s mut BlockState<R>>);
 
 impl<R: StateReader> DatabaseRef for StateBefore<'_, R> {

@@ -1,4 +1,4 @@
-//! Questions about the state.
+//! Tests of `eth_call`, gas estimation and access lists.
 use crate::network::{ETHER, GWEI, Network, PROPOSER, alice, bob, creation};
 use alloy_primitives::{Address, B256, Bytes, U256, hex};
 use alloy_rpc_types_trace::parity::TraceType;
@@ -17,21 +17,21 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Returns the word at slot 0 plus calldata's first word, having written it back.
+/// Adds the first calldata word to slot 0 and returns the sum.
 const ADDER: &[u8] = &hex!("5f355f5401805f555f5260205ff3");
 /// Reverts with `Error("no")`.
 const REVERTER: &[u8] = &hex!(
     "7f08c379a0000000000000000000000000000000000000000000000000000000005f52602060045260026024527f6e6f00000000000000000000000000000000000000000000000000000000000060445260645ffd"
 );
-/// JUMPDEST PUSH0 JUMP.
+/// An infinite loop: JUMPDEST PUSH0 JUMP.
 const LOOP: &[u8] = &hex!("5b5f56");
-/// Returns NUMBER, TIMESTAMP, BASEFEE, COINBASE, CALLER's balance, each a word.
+/// Returns NUMBER, TIMESTAMP, BASEFEE, COINBASE and the caller's balance, one word each.
 const CONTEXT: &[u8] = &hex!("435f52426020524860405241606052333160805260a05ff3");
 
 /// Writes a slot if BASEFEE is not zero.
-const DEARER: &[u8] = &hex!("48600557005b60015f5500");
-/// Writes a slot if TIMESTAMP is later than calldata's first word.
-const LATER: &[u8] = &hex!("5f354211600857005b60015f5500");
+const WRITES_IF_BASE_FEE: &[u8] = &hex!("48600557005b60015f5500");
+/// Writes a slot if TIMESTAMP is greater than the first calldata word.
+const WRITES_IF_LATER: &[u8] = &hex!("5f354211600857005b60015f5500");
 
 struct Fixture {
     network: Network,
@@ -43,7 +43,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let network = Network::new(BaseFeeRule::default());
-        let codes = [ADDER, REVERTER, LOOP, CONTEXT, DEARER, LATER];
+        let codes = [ADDER, REVERTER, LOOP, CONTEXT, WRITES_IF_BASE_FEE, WRITES_IF_LATER];
         network.produce((0..).zip(codes).map(|(nonce, code)| creation(&alice(), nonce, code)));
         let contracts = (0..codes.len() as u64).map(|nonce| alice().address().create(nonce)).collect();
         let (head, view) = (network.storage.head(), network.storage.latest_view());
@@ -79,7 +79,7 @@ fn input(word: u64) -> Bytes {
 }
 
 #[test]
-fn a_call_changes_nothing() {
+fn call_does_not_change_state() {
     let fixture = Fixture::new();
     let request = CallRequest { input: input(5), ..fixture.to(0) };
     for _ in 0..2 {
@@ -89,17 +89,17 @@ fn a_call_changes_nothing() {
 }
 
 #[test]
-fn a_revert_carries_its_reason() {
+fn revert_includes_reason() {
     let fixture = Fixture::new();
     let result = call(&fixture.environment(), &fixture.to(1)).unwrap();
-    let CallOutcome::Revert { output } = result.outcome else { panic!("{result:?}") };
+    let CallOutcome::Revert { output, diagnostic: None } = result.outcome else { panic!("{result:?}") };
     assert_eq!(revert_reason(&output).as_deref(), Some("no"));
     let error = estimate_gas(&fixture.environment(), &fixture.to(1)).unwrap_err();
-    assert!(matches!(error, ExecutionError::Reverted { output: same } if same == output));
+    assert!(matches!(error, ExecutionError::Reverted { output: same, diagnostic: None } if same == output));
 }
 
 #[test]
-fn an_endless_call_ends_at_its_gas_or_its_time() {
+fn infinite_loop_stops_at_gas_or_time_limit() {
     let fixture = Fixture::new();
     let request = CallRequest { gas: Some(100_000), ..fixture.to(2) };
     let result = call(&fixture.environment(), &request).unwrap();
@@ -115,7 +115,7 @@ fn an_endless_call_ends_at_its_gas_or_its_time() {
 }
 
 #[test]
-fn calls_that_are_traced_together_share_their_gas() {
+fn traced_calls_share_gas_cap() {
     let fixture = Fixture::new();
     let environment = CallEnvironment { gas_max: 200_000, ..fixture.environment() };
     let endless = CallRequest { gas: Some(100_000), ..fixture.to(2) };
@@ -157,58 +157,58 @@ fn overrides_replace_block_and_state() {
 }
 
 #[test]
-fn a_moved_precompile_answers_elsewhere_only() {
+fn moved_precompile_runs_only_at_new_address() {
     let fixture = Fixture::new();
     let identity = Address::with_last_byte(4);
-    let elsewhere = Address::repeat_byte(0x44);
-    let ask = |environment: &CallEnvironment<'_>, to| {
+    let destination = Address::repeat_byte(0x44);
+    let call_at = |environment: &CallEnvironment<'_>, to| {
         let request = CallRequest { to: Some(to), input: input(9), ..CallRequest::default() };
         call(environment, &request).unwrap().outcome
     };
     let mut environment = fixture.environment();
-    assert_eq!(words(&ask(&environment, identity)), [U256::from(9)]);
-    let moved = AccountOverride { move_precompile_to: Some(elsewhere), ..AccountOverride::default() };
+    assert_eq!(words(&call_at(&environment, identity)), [U256::from(9)]);
+    let moved = AccountOverride { move_precompile_to: Some(destination), ..AccountOverride::default() };
     environment.state_overrides.insert(identity, moved);
-    assert_eq!(words(&ask(&environment, elsewhere)), [U256::from(9)]);
-    assert!(words(&ask(&environment, identity)).is_empty());
-    let wrong = AccountOverride { move_precompile_to: Some(elsewhere), ..AccountOverride::default() };
-    environment.state_overrides = StateOverrides::from([(elsewhere, wrong)]);
+    assert_eq!(words(&call_at(&environment, destination)), [U256::from(9)]);
+    assert!(words(&call_at(&environment, identity)).is_empty());
+    let wrong = AccountOverride { move_precompile_to: Some(destination), ..AccountOverride::default() };
+    environment.state_overrides = StateOverrides::from([(destination, wrong)]);
     let error = call(&environment, &CallRequest::default()).unwrap_err();
-    assert_eq!(error.to_string(), format!("account {elsewhere} is not a precompile"));
+    assert_eq!(error.to_string(), format!("account {destination} is not a precompile"));
 }
 
 #[test]
-fn nobody_asks_in_the_name_of_the_system_account_but_in_a_precompiles() {
+fn sender_may_be_precompile_but_not_system_account() {
     let fixture = Fixture::new();
     let from = |account| CallRequest { from: Some(account), ..fixture.to(0) };
     let environment = fixture.environment();
-    let refusal = format!("invalid sender: {SYSTEM_ACCOUNT} is the system account");
-    assert_eq!(call(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), refusal);
-    assert_eq!(estimate_gas(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), refusal);
-    assert_eq!(create_access_list(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), refusal);
-    // As what calls them, an author tries callbacks out.
+    let expected = format!("invalid sender: {SYSTEM_ACCOUNT} is the system account");
+    assert_eq!(call(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), expected);
+    assert_eq!(estimate_gas(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), expected);
+    assert_eq!(create_access_list(&environment, &from(SYSTEM_ACCOUNT)).unwrap_err().to_string(), expected);
+    // Contract authors test their callbacks by calling them from the precompile's address.
     assert!(call(&environment, &from(THINGS_ADDRESS)).is_ok());
 }
 
 #[test]
-fn invalid_questions_are_refused_in_geths_words() {
+fn invalid_calls_fail_with_geth_messages() {
     let fixture = Fixture::new();
-    let refuse = |request: CallRequest| call(&fixture.environment(), &request).unwrap_err().to_string();
+    let error_of = |request: CallRequest| call(&fixture.environment(), &request).unwrap_err().to_string();
     let poor = Address::repeat_byte(0x55);
-    let message = refuse(CallRequest { from: Some(poor), value: Some(U256::ONE), ..fixture.to(0) });
+    let message = error_of(CallRequest { from: Some(poor), value: Some(U256::ONE), ..fixture.to(0) });
     assert_eq!(message, format!("insufficient funds for gas * price + value: address {poor} have 0 want 1"));
-    let message = refuse(CallRequest { gas: Some(1000), ..fixture.to(0) });
+    let message = error_of(CallRequest { gas: Some(1000), ..fixture.to(0) });
     assert_eq!(message, "intrinsic gas too low: have 1000, want 21000");
     let both = CallRequest { gas_price: Some(1), max_fee_per_gas: Some(1), ..fixture.to(0) };
-    assert_eq!(refuse(both), "both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified");
+    assert_eq!(error_of(both), "both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified");
     let cheap = CallRequest { from: Some(bob().address()), gas_price: Some(1), ..fixture.to(0) };
-    assert!(refuse(cheap).starts_with("max fee per gas less than block base fee: address 0x"));
+    assert!(error_of(cheap).starts_with("max fee per gas less than block base fee: address 0x"));
     let other = CallRequest { chain_id: Some(1), ..fixture.to(0) };
-    assert_eq!(refuse(other), "chainId does not match node's (have=1, want=77)");
+    assert_eq!(error_of(other), "chainId does not match node's (have=1, want=77)");
 }
 
 #[test]
-fn estimates_suffice_and_are_near() {
+fn estimates_are_sufficient_and_close() {
     let fixture = Fixture::new();
     let environment = fixture.environment();
     let transfer = CallRequest {
@@ -226,16 +226,16 @@ fn estimates_suffice_and_are_near() {
     let enough = call(&environment, &CallRequest { gas: Some(estimate), ..request.clone() }).unwrap();
     assert!(matches!(enough.outcome, CallOutcome::Success { .. }));
 
-    // Ten ether buy this much gas at this price, which is too little.
-    let dear = CallRequest { gas_price: Some(u128::from(ETHER) / 2_200), ..request };
-    let error = estimate_gas(&environment, &dear).unwrap_err();
+    // At this price, the sender's ten ether buy only 22,000 gas.
+    let expensive = CallRequest { gas_price: Some(u128::from(ETHER) / 2_200), ..request };
+    let error = estimate_gas(&environment, &expensive).unwrap_err();
     assert_eq!(error.to_string(), "gas required exceeds allowance (22000)");
     let endless = estimate_gas(&environment, &fixture.to(2)).unwrap_err();
     assert_eq!(endless.to_string(), "gas required exceeds allowance (16777216)");
 }
 
 #[test]
-fn an_access_list_names_what_is_touched() {
+fn access_list_contains_touched_slots() {
     let fixture = Fixture::new();
     let request = CallRequest {
         from: Some(bob().address()),
@@ -249,7 +249,7 @@ fn an_access_list_names_what_is_touched() {
     assert_eq!(result.access_list.0.len(), 1);
     assert_eq!(result.access_list.0[0].address, fixture.contracts[0]);
     assert_eq!(result.access_list.0[0].storage_keys, [B256::ZERO]);
-    // With the list the call touches nothing cold, so its gas is what was told.
+    // With the list, the call has no cold accesses, so it uses exactly the reported gas.
     let again = CallRequest { access_list: Some(result.access_list), ..request };
     assert_eq!(call(&fixture.environment(), &again).unwrap().gas_used, result.gas_used);
 
@@ -258,7 +258,7 @@ fn an_access_list_names_what_is_touched() {
 }
 
 #[test]
-fn gas_is_estimated_at_the_base_fee_whatever_price_is_named() {
+fn estimate_uses_base_fee_with_or_without_gas_price() {
     let fixture = Fixture::new();
     let free = estimate_gas(&fixture.environment(), &fixture.to(4)).unwrap();
     let request = CallRequest { from: Some(alice().address()), gas_price: Some(100 * GWEI), ..fixture.to(4) };
@@ -268,7 +268,7 @@ fn gas_is_estimated_at_the_base_fee_whatever_price_is_named() {
 }
 
 #[test]
-fn gas_is_estimated_for_a_block_after_the_head() {
+fn estimate_uses_timestamp_after_head() {
     let fixture = Fixture::new();
     let time = fixture.head.header().timestamp;
     let request = CallRequest { input: input(time), ..fixture.to(5) };
@@ -276,6 +276,6 @@ fn gas_is_estimated_for_a_block_after_the_head() {
     assert!(later > 40_000, "{later}");
     let block_overrides = BlockOverrides { time: Some(time), ..BlockOverrides::default() };
     let environment = CallEnvironment { block_overrides, ..fixture.environment() };
-    let named = estimate_gas(&environment, &request).unwrap();
-    assert!(named < 40_000, "{named}");
+    let overridden = estimate_gas(&environment, &request).unwrap();
+    assert!(overridden < 40_000, "{overridden}");
 }

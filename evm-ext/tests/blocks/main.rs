@@ -1,5 +1,5 @@
-//! Blocks and calls on a real storage: what is proposed is what validators compute, and questions are answered as
-//! geth answers them.
+//! Tests of blocks and calls on real storage. They check that validators accept proposed blocks and that calls behave
+//! as in geth.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod calls;
 mod hostile;

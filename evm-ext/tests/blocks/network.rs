@@ -1,4 +1,4 @@
-//! A network of one validator in a temporary folder.
+//! A single-validator network in a temporary directory.
 use alloy_consensus::{SignableTransaction, TxEip1559, transaction::SignerRecoverable};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex};
 use alloy_signer::SignerSync;
@@ -17,18 +17,18 @@ pub(crate) const GWEI: u128 = 1_000_000_000;
 pub(crate) struct Network {
     pub(crate) spec: ChainSpec,
     pub(crate) storage: Storage,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Network {
-    /// `alice` and `bob` have ten ether each.
+    /// Creates a network in which [`alice`] and [`bob`] have ten ether each.
     pub(crate) fn new(base_fee: BaseFeeRule) -> Self {
         Self::with(|params| params.base_fee = base_fee)
     }
 
-    /// As [`Self::new`] at the default base fee, with changes.
+    /// Like [`Self::new`] with the default base fee, but lets `change` modify the parameters.
     pub(crate) fn with(change: impl FnOnce(&mut NetworkParams)) -> Self {
-        // The curve's generator: the public key of the private key 1.
+        // The curve's generator, which is the public key of the private key 1.
         let public_key = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798").into();
         let mut params =
             NetworkParams::new(CHAIN_ID, vec![ValidatorConfig { account: PROPOSER, public_key, power: 1 }]);
@@ -40,7 +40,7 @@ impl Network {
         ];
         change(&mut params);
         let spec = ChainSpec::from_genesis(ChainSpec::new_network(params), None).unwrap();
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let options = StorageOptions {
             history: HistoryMode::Archive,
             block_cache_bytes: 1 << 20,
@@ -48,16 +48,16 @@ impl Network {
             open_files_max: 64,
             ..StorageOptions::default()
         };
-        let storage = Storage::open(folder.path(), &spec, options).unwrap();
-        Self { spec, storage, _folder: folder }
+        let storage = Storage::open(directory.path(), &spec, options).unwrap();
+        Self { spec, storage, _directory: directory }
     }
 
-    /// Proposes on the head.
+    /// Proposes a block on top of the head, with the same timestamp.
     pub(crate) fn propose(&self, transactions: impl IntoIterator<Item = Transaction>) -> (Proposal, Queue) {
         self.propose_after(0, transactions)
     }
 
-    /// Proposes on the head, so many seconds later.
+    /// Proposes a block on top of the head, `seconds` later.
     pub(crate) fn propose_after(
         &self,
         seconds: u64,
@@ -72,10 +72,10 @@ impl Network {
         (proposal, queue)
     }
 
-    /// Proposes and commits; every transaction must be taken.
+    /// Proposes and commits a block, and asserts that it includes all transactions.
     pub(crate) fn produce(&self, transactions: impl IntoIterator<Item = Transaction>) -> ExecutedBlock {
         let (proposal, queue) = self.propose(transactions);
-        assert!(proposal.refused.is_empty() && queue.refused == 0, "{:?}", proposal.refused);
+        assert!(proposal.rejected.is_empty() && queue.skipped == 0, "{:?}", proposal.rejected);
         self.storage.commit(proposal.executed.clone()).unwrap();
         proposal.executed
     }
@@ -89,7 +89,7 @@ pub(crate) fn bob() -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::repeat_byte(0xb0)).unwrap()
 }
 
-/// A signed transaction with a fee cap of 100 gwei and a tip of 1 gwei.
+/// Returns a signed transaction with a fee cap of 100 gwei and a priority fee of 1 gwei.
 pub(crate) fn transaction(
     signer: &PrivateKeySigner,
     nonce: u64,
@@ -117,24 +117,24 @@ pub(crate) fn sign(signer: &PrivateKeySigner, unsigned: TxEip1559) -> Transactio
     unsigned.into_signed(signature).into()
 }
 
-/// Creates a contract with this code.
+/// Returns a transaction that deploys this code.
 pub(crate) fn creation(signer: &PrivateKeySigner, nonce: u64, code: &[u8]) -> Transaction {
-    // PUSH1 length, PUSH1 11, PUSH0, CODECOPY, PUSH1 length, PUSH0, RETURN, and one byte to fill up.
+    // PUSH1 length, PUSH1 11, PUSH0, CODECOPY, PUSH1 length, PUSH0, RETURN, and one byte of padding.
     let length = u8::try_from(code.len()).unwrap();
     let mut init = vec![0x60, length, 0x60, 11, 0x5f, 0x39, 0x60, length, 0x5f, 0xf3, 0x00];
     init.extend(code);
     transaction(signer, nonce, TxKind::Create, U256::ZERO, 1_000_000, init)
 }
 
-/// A source that counts refusals.
+/// A transaction source that counts the candidates that were not included.
 pub(crate) struct Queue {
     waiting: VecDeque<Transaction>,
-    pub(crate) refused: usize,
+    pub(crate) skipped: usize,
 }
 
 impl Queue {
     fn new(transactions: impl IntoIterator<Item = Transaction>) -> Self {
-        Self { waiting: transactions.into_iter().collect(), refused: 0 }
+        Self { waiting: transactions.into_iter().collect(), skipped: 0 }
     }
 }
 
@@ -144,7 +144,7 @@ impl TransactionSource for Queue {
         let (hash, sender) = (*transaction.tx_hash(), transaction.recover_signer().unwrap());
         Some(ProposalTransaction { transaction: Arc::new(transaction), hash, sender })
     }
-    fn refuse(&mut self) {
-        self.refused += 1;
+    fn skip_sender(&mut self) {
+        self.skipped += 1;
     }
 }

@@ -1,4 +1,4 @@
-//! Proposed blocks are valid ones, and nothing else is.
+//! Tests that proposed blocks are valid and that modified blocks are rejected.
 use crate::network::{ETHER, GWEI, Network, PROPOSER, alice, bob, creation, sign, transaction};
 use alloy_consensus::{Transaction as _, TxEip1559};
 use alloy_primitives::{Address, B256, TxKind, U256, keccak256};
@@ -11,7 +11,7 @@ fn transfer(nonce: u64, wei: u64) -> pervade_storage::Transaction {
     transaction(&alice(), nonce, TxKind::Call(Address::repeat_byte(9)), U256::from(wei), 21_000, vec![])
 }
 
-/// Validates and executes a block on the head as another validator does.
+/// Validates and executes a block on top of the head, as another validator would.
 fn check(network: &Network, block: Block) -> Result<(), BlockError> {
     let block = recover_block(block, &|_| None)?;
     let head = network.storage.head();
@@ -27,11 +27,11 @@ fn field(result: Result<(), BlockError>) -> &'static str {
     }
 }
 
-/// Makes one field of a block wrong.
-type Breakage = fn(&mut Block);
+/// A function that corrupts one field of a block.
+type Corruption = fn(&mut Block);
 
 #[test]
-fn a_proposal_is_what_validators_compute() {
+fn validators_compute_same_result_as_proposer() {
     let network = Network::new(BaseFeeRule::default());
     for round in 0..3u64 {
         let first = round * 3;
@@ -58,7 +58,7 @@ fn a_proposal_is_what_validators_compute() {
 }
 
 #[test]
-fn an_empty_block_has_the_protocols_header() {
+fn empty_block_has_expected_header() {
     let network = Network::new(BaseFeeRule::Zero);
     let genesis = network.storage.head();
     let block = network.produce([]).block;
@@ -68,43 +68,43 @@ fn an_empty_block_has_the_protocols_header() {
     assert_eq!(header.parent_beacon_block_root, Some(B256::ZERO));
     assert_eq!((header.blob_gas_used, header.excess_blob_gas), (Some(0), Some(0)));
     assert_eq!((header.base_fee_per_gas, header.gas_limit), (Some(0), genesis.header().gas_limit));
-    assert_eq!(header.timestamp, genesis.header().timestamp, "neighbours may share a timestamp");
+    assert_eq!(header.timestamp, genesis.header().timestamp, "consecutive blocks may share a timestamp");
 }
 
 #[test]
-fn invalid_candidates_are_refused_and_leave_no_trace() {
+fn invalid_candidates_are_rejected_without_side_effects() {
     let network = Network::new(BaseFeeRule::default());
     let too_much =
         transaction(&bob(), 0, TxKind::Call(Address::ZERO), U256::from(ETHER) * U256::from(11), 21_000, vec![]);
     let (proposal, queue) = network.propose([transfer(7, 1), too_much.clone(), transfer(0, 1)]);
     assert_eq!(proposal.executed.block.block.body.transactions.len(), 1);
-    assert_eq!(queue.refused, 2);
-    let refused: Vec<_> = proposal.refused.iter().map(|(hash, _)| *hash).collect();
-    assert_eq!(refused, [*too_much.tx_hash()], "a nonce gap closes later: no reason to drop it");
+    assert_eq!(queue.skipped, 2);
+    let rejected: Vec<_> = proposal.rejected.iter().map(|(hash, _)| *hash).collect();
+    assert_eq!(rejected, [*too_much.tx_hash()], "a transaction with a nonce gap stays in the pool");
     check(&network, proposal.executed.block.block.clone()).unwrap();
 }
 
 #[test]
-fn what_does_not_fit_into_the_block_waits() {
+fn transaction_that_does_not_fit_is_skipped() {
     let network = Network::new(BaseFeeRule::default());
     let big = |nonce, gas| transaction(&alice(), nonce, TxKind::Call(Address::ZERO), U256::ZERO, gas, vec![]);
-    // Each uses 21,000 of its limit; the limit must fit into what is left of 30 million.
+    // Each transaction uses only 21,000 gas, so the next one's limit still fits into the block's 30 million.
     let (proposal, queue) = network.propose([big(0, 16_000_000), big(1, 16_000_000), big(2, 16_000_000)]);
-    assert_eq!((proposal.executed.block.block.body.transactions.len(), queue.refused), (3, 0));
+    assert_eq!((proposal.executed.block.block.body.transactions.len(), queue.skipped), (3, 0));
     let burn = creation(&bob(), 0, &[0x5b, 0x5f, 0x56]); // JUMPDEST PUSH0 JUMP: an endless loop
     network.produce([burn]);
     let looping = TxKind::Call(bob().address().create(0));
     let burn = |nonce| transaction(&bob(), nonce, looping, U256::ZERO, 16_000_000, vec![]);
     let (proposal, queue) = network.propose([burn(1), burn(2), transfer(0, 1)]);
     let gas: Vec<_> = proposal.executed.block.block.body.transactions.iter().map(|tx| tx.gas_limit()).collect();
-    assert_eq!((gas, queue.refused, proposal.refused.len()), (vec![16_000_000, 21_000], 1, 0));
+    assert_eq!((gas, queue.skipped, proposal.rejected.len()), (vec![16_000_000, 21_000], 1, 0));
 }
 
 #[test]
-fn a_free_network_takes_transactions_without_money() {
+fn free_gas_network_accepts_sender_without_funds() {
     let network = Network::new(BaseFeeRule::Zero);
-    let nobody = alloy_signer_local::PrivateKeySigner::from_bytes(&B256::repeat_byte(3)).unwrap();
-    // Wallets offer a wei of tip, or more, though nobody asks for it.
+    let unfunded = alloy_signer_local::PrivateKeySigner::from_bytes(&B256::repeat_byte(3)).unwrap();
+    // Wallets often offer a priority fee even if the chain needs none.
     for (nonce, offer) in [(0, 0), (1, 1), (2, 7 * GWEI)] {
         let free = TxEip1559 {
             chain_id: crate::network::CHAIN_ID,
@@ -115,10 +115,10 @@ fn a_free_network_takes_transactions_without_money() {
             to: TxKind::Call(Address::repeat_byte(9)),
             ..TxEip1559::default()
         };
-        let executed = network.produce([sign(&nobody, free)]);
+        let executed = network.produce([sign(&unfunded, free)]);
         assert!(executed.receipts[0].success());
     }
-    assert!(network.storage.latest_view().account(&PROPOSER).unwrap().is_none(), "somebody paid");
+    assert!(network.storage.latest_view().account(&PROPOSER).unwrap().is_none(), "the proposer received a fee");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn every_header_field_is_checked() {
     let (proposal, _) = network.propose([transfer(0, 1)]);
     let good = proposal.executed.block.block.clone();
     check(&network, good.clone()).unwrap();
-    let broken: [(&str, Breakage); 19] = [
+    let broken: [(&str, Corruption); 19] = [
         ("number", |block| block.header.number += 1),
         ("timestamp", |block| block.header.timestamp -= 1),
         ("gasLimit", |block| block.header.gas_limit += 1),
@@ -156,7 +156,7 @@ fn every_header_field_is_checked() {
 }
 
 #[test]
-fn the_system_account_sends_only_what_the_protocol_computes() {
+fn rejects_user_transaction_from_system_account() {
     let network = Network::new(BaseFeeRule::Zero);
     let key = pervade_chainspec::params::SYSTEM_ACCOUNT_KEY;
     let system = alloy_signer_local::PrivateKeySigner::from_bytes(&key).unwrap();
@@ -168,7 +168,7 @@ fn the_system_account_sends_only_what_the_protocol_computes() {
     };
     let transaction = sign(&system, free);
     let (proposal, queue) = network.propose([transaction.clone()]);
-    assert_eq!((queue.refused, proposal.refused.len()), (1, 1));
+    assert_eq!((queue.skipped, proposal.rejected.len()), (1, 1));
     let mut block = proposal.executed.block.block.clone();
     block.body.transactions.push(transaction);
     block.header.transactions_root = alloy_consensus::proofs::calculate_transaction_root(&block.body.transactions);
@@ -176,7 +176,7 @@ fn the_system_account_sends_only_what_the_protocol_computes() {
 }
 
 #[test]
-fn a_proposal_with_as_many_bytes_as_fit_is_valid() {
+fn proposal_at_size_limit_is_valid() {
     let network = Network::with(|params| params.gas_limit = 200_000_000);
     let with_bytes = |(nonce, bytes): (u64, usize)| {
         let gas_limit = 21_000 + 10 * bytes as u64;
@@ -184,6 +184,6 @@ fn a_proposal_with_as_many_bytes_as_fit_is_valid() {
     };
     let sizes = std::iter::repeat_n(130_000, 63).chain(std::iter::repeat_n(300, 700));
     let (proposal, queue) = network.propose((0u64..).zip(sizes).map(with_bytes));
-    assert!(queue.refused > 0, "all of it fits");
+    assert!(queue.skipped > 0, "the test must offer more bytes than fit");
     check(&network, proposal.executed.block.block.clone()).unwrap();
 }

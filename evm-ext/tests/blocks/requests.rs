@@ -1,4 +1,4 @@
-//! A contract asks a thing, a gateway answers, and the block's tail calls the contract back.
+//! Tests a request end to end: a contract creates it, a gateway responds, and the end-of-block phase runs the callback.
 use crate::{
     network::{CHAIN_ID, ETHER, GWEI, Network, alice, bob, transaction},
     system::{commit, contract, create, network, slot},
@@ -9,9 +9,8 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    Answer,
-    IThings::{self, Agreement, KeyType, Operation, Status},
-    Register, SignedAnswer, digest,
+    IThings::{self, Aggregation, KeyType, Operation, Status},
+    Register, SignedResponse, ThingResponse, digest,
 };
 use pervade_evm_ext::things;
 use pervade_storage::Transaction;
@@ -50,7 +49,7 @@ fn request(deadline: u64) -> IThings::requestCall {
             affordance: "pressure".into(),
             input: Bytes::new(),
             mappingId: B256::ZERO,
-            agreement: Agreement::Gateway,
+            aggregation: Aggregation::Gateway,
             minGateways: 1,
             deadline,
             maxAttempts: 3,
@@ -64,40 +63,40 @@ fn request(deadline: u64) -> IThings::requestCall {
 }
 
 fn report(result: &[u8], observed_at_ms: u64) -> IThings::reportCall {
-    let said = Answer {
+    let response = ThingResponse {
         requestId: U256::ONE,
         attempt: 1,
         code: 0,
         resultHash: keccak256(result),
         observedAtMs: observed_at_ms,
     };
-    let answer = SignedAnswer {
+    let signed = SignedResponse {
         attempt: 1,
         code: 0,
         result: Bytes::new(),
-        resultHash: said.resultHash,
-        observedAtMs: said.observedAtMs,
-        signature: sign(&alice(), digest(&said, CHAIN_ID)),
+        resultHash: response.resultHash,
+        observedAtMs: response.observedAtMs,
+        signature: sign(&alice(), digest(&response, CHAIN_ID)),
     };
-    let proof = (bob().address(), vec![answer]).abi_encode_params().into();
+    let proof = (bob().address(), vec![signed]).abi_encode_params().into();
     IThings::reportCall { requestId: U256::ONE, code: 0, result: Bytes::copy_from_slice(result), proof }
 }
 
 fn produce(network: &Network, transactions: impl IntoIterator<Item = Transaction>) -> usize {
     let (proposal, _) = network.propose_after(1, transactions);
     let executed = &proposal.executed;
-    assert!(executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.refused);
+    assert!(executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.rejected);
     commit(network, executed);
     executed.receipts.len()
 }
 
 #[test]
-fn an_answer_reaches_the_contract_in_the_block_of_its_report() {
+fn callback_runs_in_same_block_as_report() {
     let network = network();
-    let asker = bob().address().create(0);
+    let requester = bob().address().create(0);
     let thing = keccak256(ID);
     let gateways = vec![alice().address()];
-    let grant = IThings::grantCall { thing, consumer: asker, operations: 1, expiry: u64::MAX };
+    let grant = IThings::grantCall { thing, consumer: requester, operations: 1, expiry: u64::MAX };
     produce(
         &network,
         [
@@ -112,20 +111,24 @@ fn an_answer_reaches_the_contract_in_the_block_of_its_report() {
     assert_eq!((record.id.as_str(), record.owner, record.gateways), (ID, alice().address(), gateways));
     assert_eq!(record.description, DESCRIPTION.as_bytes().to_vec());
 
-    produce(&network, [call(&bob(), 1, asker, ETHER, &request(2_000))]);
+    produce(&network, [call(&bob(), 1, requester, ETHER, &request(2_000))]);
     let view = network.storage.latest_view();
-    let (open, next) = things::requests(&network.spec, &view, 2, (thing, U256::ZERO, 10)).unwrap();
+    let (open, next) = things::requests(&network.spec, &view, 2, thing, U256::ZERO, 10).unwrap();
     assert_eq!((open, next), (vec![U256::ONE], U256::ZERO));
-    let asked = things::request(&network.spec, &view, 2, U256::ONE).unwrap().unwrap();
-    assert_eq!((asked.requester, asked.status), (asker, Status::Pending as u8));
-    assert_eq!(things::next_due_time(&network.spec, &view, 3, 1).unwrap(), Some(2_001), "its end");
+    let stored = things::request(&network.spec, &view, 2, U256::ONE).unwrap().unwrap();
+    assert_eq!((stored.requester, stored.status), (requester, Status::Pending as u8));
+    assert_eq!(
+        things::next_due_time(&network.spec, &view, 3, 1).unwrap(),
+        Some(2_001),
+        "the request expires after its deadline"
+    );
 
     let transactions = produce(&network, [call(&bob(), 2, THINGS_ADDRESS, 0, &report(b"4.2", 1_001_000))]);
-    assert_eq!(transactions, 2, "the report, and the callback in the same block");
-    assert_eq!(slot(&network, asker, 0), U256::ONE);
+    assert_eq!(transactions, 2, "the block contains the report and the callback");
+    assert_eq!(slot(&network, requester, 0), U256::ONE);
     let view = network.storage.latest_view();
-    let asked = things::request(&network.spec, &view, 3, U256::ONE).unwrap().unwrap();
-    assert_eq!((asked.status, asked.result_hash), (Status::Fulfilled as u8, keccak256(b"4.2")));
-    assert_eq!(things::requests(&network.spec, &view, 3, (thing, U256::ZERO, 10)).unwrap().0, Vec::<U256>::new());
+    let stored = things::request(&network.spec, &view, 3, U256::ONE).unwrap().unwrap();
+    assert_eq!((stored.status, stored.result_hash), (Status::Fulfilled as u8, keccak256(b"4.2")));
+    assert_eq!(things::requests(&network.spec, &view, 3, thing, U256::ZERO, 10).unwrap().0, Vec::<U256>::new());
     assert_eq!(things::request(&network.spec, &view, 3, U256::from(2)).unwrap(), None);
 }

@@ -1,7 +1,7 @@
-//! Simulated blocks are those that would be decided.
+//! Tests that simulated blocks match real ones.
 use crate::{
     network::{Network, alice},
-    system::with_due_work,
+    system::with_scheduled_call,
 };
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, B256, U256};
@@ -12,7 +12,7 @@ use pervade_evm_ext::{
 };
 use std::{collections::BTreeMap, time::Duration};
 
-/// Simulates on the block of this number.
+/// Simulates blocks on top of block `base`.
 fn run(
     network: &Network,
     base: u64,
@@ -41,8 +41,8 @@ fn hashes(blocks: Vec<SimulatedBlock>) -> Vec<B256> {
 }
 
 #[test]
-fn a_block_with_due_work_is_the_one_that_a_proposer_makes() {
-    let (network, _) = with_due_work("00");
+fn simulated_block_with_scheduled_call_matches_proposal() {
+    let (network, _) = with_scheduled_call("00");
     let (proposal, _) = network.propose_after(5, []);
     let expected = &proposal.executed.block;
     let header = expected.header();
@@ -74,7 +74,7 @@ fn payment(wei: u64) -> BlockRequest {
 }
 
 #[test]
-fn an_old_block_is_built_upon_as_when_it_was_the_head() {
+fn simulation_on_old_block_ignores_later_blocks() {
     let network = Network::new(BaseFeeRule::default());
     let (blocks, empty) = (|| vec![payment(5), payment(7)], Vec::new());
     let then = hashes(run(&network, 0, LONG, blocks()).unwrap());
@@ -94,7 +94,7 @@ fn an_old_block_is_built_upon_as_when_it_was_the_head() {
 }
 
 #[test]
-fn an_override_of_nothing_creates_nothing() {
+fn empty_override_does_not_create_account() {
     let network = Network::new(BaseFeeRule::default());
     let with = |account: Option<AccountOverride>| {
         let mut block = payment(5);
@@ -108,19 +108,19 @@ fn an_override_of_nothing_creates_nothing() {
 }
 
 #[test]
-fn the_work_of_the_protocol_ends_at_the_time_limit_too() {
-    // Jumps until its gas is spent, in a function that is due.
-    let (network, _) = with_due_work("5b6003580356");
+fn time_limit_applies_to_scheduled_calls() {
+    // The scheduled call loops until it runs out of gas.
+    let (network, _) = with_scheduled_call("5b6003580356");
     let head = network.storage.head();
     let due = || BlockRequest {
         block_overrides: BlockOverrides { time: Some(head.header().timestamp + 5), ..BlockOverrides::default() },
         ..BlockRequest::default()
     };
     let number = head.header().number;
-    // Limits at which time runs out before, in, and after that function: there is a block, or the limit is told.
+    // The time runs out before, during or after the scheduled call. The result must be a block or a timeout error.
     for micros in (0..3_000).step_by(50) {
-        if let Err(refused) = run(&network, number, Duration::from_micros(micros), vec![due()]) {
-            assert_eq!(refused.to_string(), format!("execution aborted (timeout = {}ms)", micros / 1_000), "{micros}");
+        if let Err(error) = run(&network, number, Duration::from_micros(micros), vec![due()]) {
+            assert_eq!(error.to_string(), format!("execution aborted (timeout = {}ms)", micros / 1_000), "{micros}");
         }
     }
     assert!(run(&network, number, LONG, vec![due()]).is_ok());

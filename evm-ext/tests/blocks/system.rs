@@ -1,4 +1,4 @@
-//! The tail of blocks: contracts' functions that the protocol calls, the same on every validator.
+//! Tests of the end-of-block phase, in which every validator executes the same scheduled calls.
 use crate::network::{CHAIN_ID, ETHER, GWEI, Network, alice, bob, sign, transaction};
 use alloy_consensus::{
     SignableTransaction, Transaction as _, TxEip1559, TxEip7702, proofs::calculate_transaction_root,
@@ -17,8 +17,8 @@ use pervade_evm_ext::{BlockError, execute_block, recover_block, validate_block};
 use pervade_storage::{Block, ExecutedBlock, StateReader, Transaction};
 use std::sync::Arc;
 
-/// Forwards what others call to the precompile; counts the precompile's own calls in slot 0 and keeps who called in
-/// slot 1, then goes on with `then`.
+/// Returns the code of a contract that forwards calls to the Things precompile. When the precompile calls it, the
+/// contract increments slot 0, stores the caller in slot 1, and then runs the hex code `then`.
 pub(crate) fn contract(then: &str) -> Vec<u8> {
     let forward = format!("365f5f375f5f365f3473{}5af13d5f5f3e6032573d5ffd5b3d5ff3", hex::encode(THINGS_ADDRESS));
     hex::decode(format!("3361710114603657{forward}5b5f546001015f5533600155{then}")).unwrap()
@@ -46,7 +46,7 @@ fn trigger(first_time: u64) -> Trigger {
         threshold: I256::ZERO,
         exponent: 0,
         hysteresis: U256::ZERO,
-        radiusMetres: 0,
+        radiusMeters: 0,
         maxAge: 0,
         firstTime: first_time,
         interval: 10,
@@ -57,12 +57,12 @@ fn trigger(first_time: u64) -> Trigger {
     }
 }
 
-fn watch(nonce: u64, to: Address, of: Trigger) -> Transaction {
-    let input: Bytes = IThings::watchCall { trigger: of }.abi_encode().into();
+fn create_trigger(nonce: u64, to: Address, trigger: Trigger) -> Transaction {
+    let input: Bytes = IThings::createTriggerCall { trigger }.abi_encode().into();
     transaction(&bob(), nonce, TxKind::Call(to), U256::from(ETHER), 2_000_000, input)
 }
 
-/// Checks a proposal as another validator does, and commits it.
+/// Validates a proposal as another validator would, and commits it.
 pub(crate) fn commit(network: &Network, executed: &ExecutedBlock) {
     check(network, executed.block.block.clone()).unwrap();
     network.storage.commit(executed.clone()).unwrap();
@@ -79,28 +79,32 @@ pub(crate) fn slot(network: &Network, address: Address, slot: u64) -> U256 {
     network.storage.latest_view().storage(&address, &U256::from(slot)).unwrap()
 }
 
-/// A network with a contract whose function is due from block 2 on.
-pub(crate) fn with_due_work(then: &str) -> (Network, Address) {
+/// Creates a network with a contract whose trigger first fires five seconds after genesis.
+pub(crate) fn with_scheduled_call(then: &str) -> (Network, Address) {
     let network = network();
     let contract_address = bob().address().create(0);
-    let (proposal, _) = network.propose([create(0, &contract(then)), watch(1, contract_address, trigger(1_005))]);
-    assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.refused);
+    let (proposal, _) =
+        network.propose([create(0, &contract(then)), create_trigger(1, contract_address, trigger(1_005))]);
+    assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.rejected);
     commit(&network, &proposal.executed);
     (network, contract_address)
 }
 
 #[test]
-fn a_due_action_is_the_last_transaction_of_the_block_and_calls_in_the_precompiles_name() {
-    let (network, contract) = with_due_work("00");
+fn due_action_is_last_transaction_and_called_by_precompile() {
+    let (network, contract) = with_scheduled_call("00");
     let (early, _) = network.propose_after(4, []);
     assert!(early.executed.block.block.body.transactions.is_empty());
     let transfer = transaction(&alice(), 0, TxKind::Call(Address::repeat_byte(9)), U256::ONE, 21_000, vec![]);
     let (proposal, _) = network.propose_after(5, [transfer]);
     let block = &proposal.executed.block;
-    let tail = &block.block.body.transactions[1];
+    let system_transaction = &block.block.body.transactions[1];
     assert_eq!(block.senders, [alice().address(), SYSTEM_ACCOUNT]);
-    assert_eq!((tail.nonce(), tail.gas_price(), tail.to()), (0, Some(0), Some(THINGS_ADDRESS)));
-    assert_eq!(tail.input()[..], [&[1][..], &[0; 30], &[1]].concat());
+    assert_eq!(
+        (system_transaction.nonce(), system_transaction.gas_price(), system_transaction.to()),
+        (0, Some(0), Some(THINGS_ADDRESS))
+    );
+    assert_eq!(system_transaction.input()[..], [&[1][..], &[0; 30], &[1]].concat());
     let receipt = &proposal.executed.receipts[1];
     assert!(receipt.success());
     let triggered = IThings::Triggered::decode_log_data(&receipt.logs.last().unwrap().data).unwrap();
@@ -121,10 +125,10 @@ fn a_due_action_is_the_last_transaction_of_the_block_and_calls_in_the_precompile
 }
 
 #[test]
-fn a_callback_that_fails_harms_nothing_else() {
-    // Reverting; burning all gas; returning a megabyte; destroying itself.
+fn failing_action_does_not_fail_system_transaction() {
+    // The action reverts, consumes all gas, returns a megabyte, or self-destructs.
     for then in ["5f5ffd", "fe", "6210000080f3", "33ff"] {
-        let (network, contract) = with_due_work(then);
+        let (network, contract) = with_scheduled_call(then);
         let (proposal, _) = network.propose_after(5, []);
         let receipt = &proposal.executed.receipts[0];
         assert!(receipt.success(), "{then}");
@@ -138,13 +142,13 @@ fn a_callback_that_fails_harms_nothing_else() {
 }
 
 #[test]
-fn a_block_without_its_tail_or_with_another_is_invalid() {
-    let (network, _) = with_due_work("00");
+fn rejects_block_with_missing_or_extra_system_transactions() {
+    let (network, _) = with_scheduled_call("00");
     let (proposal, _) = network.propose_after(5, []);
     let good = proposal.executed.block.block.clone();
     check(&network, good.clone()).unwrap();
-    let tail = good.body.transactions[0].clone();
-    let again = [tail.clone(), tail];
+    let system_transaction = good.body.transactions[0].clone();
+    let again = [system_transaction.clone(), system_transaction];
     for transactions in [vec![], again.to_vec()] {
         let mut block = good.clone();
         block.body.transactions = transactions;
@@ -155,8 +159,8 @@ fn a_block_without_its_tail_or_with_another_is_invalid() {
 }
 
 #[test]
-fn users_leave_the_systems_share_free_while_work_is_due() {
-    let (network, _) = with_due_work("00");
+fn system_gas_is_reserved_while_calls_are_scheduled() {
+    let (network, _) = with_scheduled_call("00");
     let big = |nonce| transaction(&alice(), nonce, TxKind::Call(Address::ZERO), U256::ZERO, 16_000_000, vec![]);
     let burn = hex::decode("60015b600157").unwrap();
     let (burner, loops) = (create(2, &burn), bob().address().create(2));
@@ -173,27 +177,27 @@ fn users_leave_the_systems_share_free_while_work_is_due() {
         };
         sign(&alice(), burning)
     };
-    // 30 million in all; 6 million are the system's: after 14 burnt, 10 are left to users, not 16.
-    let (without, refused) = network.propose([burning(0, 14_000_000), big(1)]);
-    assert_eq!((without.executed.block.block.body.transactions.len(), refused.refused), (2, 0));
-    let (with, refused) = network.propose_after(5, [burning(0, 14_000_000), big(1)]);
+    // The block has 30 million gas, of which 6 are reserved. After 14 are used, 10 remain for users, so 16 do not fit.
+    let (without, queue) = network.propose([burning(0, 14_000_000), big(1)]);
+    assert_eq!((without.executed.block.block.body.transactions.len(), queue.skipped), (2, 0));
+    let (with, queue) = network.propose_after(5, [burning(0, 14_000_000), big(1)]);
     let transactions = &with.executed.block.block.body.transactions;
-    assert_eq!((transactions.len(), refused.refused), (2, 1));
+    assert_eq!((transactions.len(), queue.skipped), (2, 1));
     assert_eq!(with.executed.block.senders[1], SYSTEM_ACCOUNT);
     commit(&network, &with.executed);
 }
 
 #[test]
-fn a_transaction_larger_than_what_the_share_leaves_waits_for_an_open_block() {
+fn transaction_larger_than_unreserved_gas_waits_for_open_block() {
     let network = Network::with(|params| {
         params.precompiles.things = Activation::Block(0);
         params.transaction_gas_limit = params.gas_limit;
     });
     let contract_address = bob().address().create(0);
-    // Due in each block from the second one on.
+    // The trigger fires in every block from the second one on.
     let every = Trigger { interval: 1, ..trigger(1_001) };
-    let (proposal, _) = network.propose([create(0, &contract("00")), watch(1, contract_address, every)]);
-    assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.refused);
+    let (proposal, _) = network.propose([create(0, &contract("00")), create_trigger(1, contract_address, every)]);
+    assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.rejected);
     commit(&network, &proposal.executed);
     let whole = transaction(&alice(), 0, TxKind::Call(Address::ZERO), U256::ZERO, 30_000_000, vec![]);
     let senders = |number: u64| {
@@ -209,7 +213,7 @@ fn a_transaction_larger_than_what_the_share_leaves_waits_for_an_open_block() {
 }
 
 #[test]
-fn nobody_gives_code_to_the_system_account_whose_key_is_known() {
+fn rejects_delegation_of_system_account() {
     let network = network();
     let (bob, system) = (bob(), PrivateKeySigner::from_bytes(&SYSTEM_ACCOUNT_KEY).unwrap());
     let propose = |authority: &PrivateKeySigner| {
@@ -229,5 +233,5 @@ fn nobody_gives_code_to_the_system_account_whose_key_is_known() {
     };
     assert_eq!(propose(&alice()).executed.block.block.body.transactions.len(), 1);
     let proposal = propose(&system);
-    assert_eq!((proposal.executed.block.block.body.transactions.len(), proposal.refused.len()), (0, 1));
+    assert_eq!((proposal.executed.block.block.body.transactions.len(), proposal.rejected.len()), (0, 1));
 }

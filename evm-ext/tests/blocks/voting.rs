@@ -1,4 +1,4 @@
-//! Votes change what headers say and who may send, two blocks later, on every validator.
+//! Tests that governance votes change headers and permissions two blocks later.
 use crate::network::{Network, PROPOSER, alice, bob, transaction};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex};
 use alloy_signer_local::PrivateKeySigner;
@@ -17,12 +17,12 @@ use pervade_evm_ext::{
 use pervade_storage::{ExecutedBlock, Transaction};
 use std::sync::Arc;
 
-/// The network's one validator.
+/// Returns the key of the network's only validator.
 fn validator() -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::repeat_byte(0x55)).unwrap()
 }
 
-/// Becomes a validator.
+/// Returns the key of a validator that joins later.
 fn newcomer() -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::with_last_byte(2)).unwrap()
 }
@@ -42,7 +42,7 @@ fn propose(nonce: u64, action: Action, arguments: Vec<u8>) -> Transaction {
     transaction(&validator(), nonce, TxKind::Call(GOVERNANCE_ADDRESS), U256::ZERO, 2_000_000, input)
 }
 
-/// Proposes, checks as another validator does, commits.
+/// Proposes a block, validates it as another validator would, and commits it.
 fn produce(network: &Network, transactions: impl IntoIterator<Item = Transaction>) -> ExecutedBlock {
     let (proposal, _) = network.propose(transactions);
     assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()));
@@ -55,7 +55,7 @@ fn produce(network: &Network, transactions: impl IntoIterator<Item = Transaction
 }
 
 #[test]
-fn a_header_names_the_set_that_decides_the_next_block() {
+fn header_commits_to_next_validator_set() {
     let network = network(PermissionRule::Off);
     let first = network.spec.pervade().unwrap().validators.clone();
     let key: Bytes = hex!("02c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5").into();
@@ -70,13 +70,13 @@ fn a_header_names_the_set_that_decides_the_next_block() {
     let second = [first.clone(), vec![ValidatorConfig { account: PROPOSER, public_key: key, power: 5 }]].concat();
     let hashes = blocks.map(|executed| executed.block.block.header.extra_data.clone());
     let (before, after) = (validator_set_hash(&first), validator_set_hash(&second));
-    assert_eq!(hashes, [before, after, after].map(Bytes::from), "enacted in block 1, decides block 3");
+    assert_eq!(hashes, [before, after, after].map(Bytes::from), "the set enacted in block 1 decides block 3");
     let set = |number| validator_set(&network.spec, network.storage.latest_view(), number).unwrap();
     assert_eq!([1, 2, 3].map(|number| set(number).len()), [1, 1, 2]);
 }
 
 #[test]
-fn the_gas_limit_follows_the_vote() {
+fn block_gas_limit_follows_vote() {
     let network = network(PermissionRule::Off);
     let name = B256::right_padding_from(b"gasLimit");
     let arguments = (name, U256::from(GAS_LIMIT_MIN + 7)).abi_encode_params();
@@ -92,28 +92,28 @@ fn the_gas_limit_follows_the_vote() {
 }
 
 #[test]
-fn a_transaction_may_have_as_much_gas_as_was_voted() {
+fn transaction_gas_limit_follows_vote() {
     let network = network(PermissionRule::Off);
     let large = GAS_LIMIT_MIN - 1;
     let transfer = |gas| transaction(&alice(), 0, TxKind::Call(PROPOSER), U256::ONE, gas, vec![]);
-    let refusal = |gas| network.propose([transfer(gas)]).0.refused.into_iter().map(|(_, reason)| reason).next();
-    let names = |refusal: Option<String>, cap: u64| refusal.unwrap().contains(&cap.to_string());
+    let rejection = |gas| network.propose([transfer(gas)]).0.rejected.into_iter().map(|(_, reason)| reason).next();
+    let mentions_cap = |rejection: Option<String>, cap: u64| rejection.unwrap().contains(&cap.to_string());
     let arguments = (B256::right_padding_from(b"transactionGasLimit"), U256::from(large)).abi_encode_params();
     produce(&network, [propose(0, Action::SetParameter, arguments)]);
-    assert!(names(refusal(large), TRANSACTION_GAS_MAX), "enacted in block 1, holds from block 3");
+    assert!(mentions_cap(rejection(large), TRANSACTION_GAS_MAX), "the limit enacted in block 1 applies from block 3");
     produce(&network, []);
     assert_eq!(transaction_gas_limit(&network.spec, network.storage.latest_view(), 3).unwrap(), large);
-    assert!(names(refusal(large + 1), large));
+    assert!(mentions_cap(rejection(large + 1), large));
     assert_eq!(produce(&network, [transfer(large)]).receipts.len(), 1);
 }
 
 #[test]
-fn only_those_with_permission_send_and_create() {
+fn sending_and_deploying_require_permission() {
     let network = network(PermissionRule::On);
     let transfer = |nonce| transaction(&alice(), nonce, TxKind::Call(PROPOSER), U256::ONE, 21_000, vec![]);
     let (proposal, queue) = network.propose([transfer(0)]);
-    assert_eq!((queue.refused, proposal.refused.len()), (1, 1));
-    assert!(proposal.refused[0].1.contains("may not send transactions"), "{}", proposal.refused[0].1);
+    assert_eq!((queue.skipped, proposal.rejected.len()), (1, 1));
+    assert!(proposal.rejected[0].1.contains("may not send transactions"), "{}", proposal.rejected[0].1);
     let permit =
         |nonce, account: Address, bits: u64| propose(nonce, Action::SetPermission, (account, bits).abi_encode_params());
     produce(&network, [permit(0, alice().address(), 1), permit(1, bob().address(), 3)]);
@@ -121,7 +121,7 @@ fn only_those_with_permission_send_and_create() {
     let create = |signer: &PrivateKeySigner, nonce| crate::network::creation(signer, nonce, &[0]);
     let (proposal, _) = network.propose([transfer(0), create(&alice(), 1), create(&bob(), 0)]);
     assert_eq!(proposal.executed.block.senders, [alice().address(), bob().address()]);
-    assert!(proposal.refused[0].1.contains("may not create contracts"), "{}", proposal.refused[0].1);
+    assert!(proposal.rejected[0].1.contains("may not create contracts"), "{}", proposal.rejected[0].1);
     let view = network.storage.latest_view();
     assert_eq!(permissions(&network.spec, &view, bob().address(), 3).unwrap(), 3);
     assert_eq!(permissions(&network.spec, &view, validator().address(), 3).unwrap(), 15);

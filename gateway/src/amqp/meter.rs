@@ -1,7 +1,8 @@
-//! What a broker's messages take in memory: counted as they arrive, given back when they are done with.
+//! Memory accounting for AMQP deliveries. Bytes are counted when they arrive and released once the message is
+//! processed.
 //!
-//! The library reads as fast as a broker sends, and keeps what nobody has asked for yet. So the stream below it looks at the frames
-//! (AMQP 0-9-1, 4.2.3), of which those with content are counted:
+//! `lapin` reads as fast as the broker sends and buffers deliveries without limit. To apply backpressure, the
+//! underlying stream scans the frames (AMQP 0-9-1, section 4.2.3) and counts those that carry content:
 //!
 //! ```text
 //! 0      1           3           7                          7 + size
@@ -10,7 +11,7 @@
 //! payload of a content header, type 2 (4.2.6.1)
 //! │ class u16 │ weight u16 │ body size u64 │ properties │
 //!
-//! payload of a content body, type 3: a part of the body
+//! payload of a content body, type 3: a fragment of the body
 //! ```
 use futures_util::task::AtomicWaker;
 use std::{
@@ -22,58 +23,58 @@ use std::{
     task::{Context, Poll},
 };
 
-/// What the library keeps of a message beside its body: method, properties, book-keeping.
+/// The memory that `lapin` needs per message besides the body: method, properties and bookkeeping.
 pub(super) const PER_MESSAGE_BYTES: usize = 4 * 1024;
 
-/// A message is announced that is too large.
+/// The error for a content header that declares an oversized body.
 #[derive(Debug, thiserror::Error)]
-#[error("a message of {bytes} bytes is announced, and at most {bytes_max} are read")]
+#[error("incoming message of {bytes} bytes exceeds the limit of {bytes_max} bytes")]
 pub(super) struct MessageTooLarge {
     bytes: u64,
     bytes_max: usize,
 }
 
-/// Counts what was read and is not done with.
+/// A shared counter of the bytes that were read but not yet released.
 #[derive(Debug, Clone)]
-pub(super) struct Meter(Arc<Shared>);
+pub(super) struct MemoryMeter(Arc<MeterState>);
 
 #[derive(Debug)]
-struct Shared {
+struct MeterState {
     held: AtomicUsize,
     message_bytes_max: usize,
     held_bytes_max: usize,
     reader: AtomicWaker,
 }
 
-impl Meter {
-    /// Messages are refused above `message_bytes_max`; nothing is read while `held_bytes_max` and more are held. One message alone
-    /// is read whatever the latter is.
+impl MemoryMeter {
+    /// Creates a meter that rejects messages above `message_bytes_max` and pauses reading while at least
+    /// `held_bytes_max` bytes are held. The second limit is raised if necessary, so that a single message always fits.
     pub(super) fn new(message_bytes_max: usize, held_bytes_max: usize) -> Self {
         let held_bytes_max = held_bytes_max.max(message_bytes_max.saturating_add(PER_MESSAGE_BYTES).saturating_add(1));
         let reader = AtomicWaker::new();
-        Self(Arc::new(Shared { held: AtomicUsize::new(0), message_bytes_max, held_bytes_max, reader }))
+        Self(Arc::new(MeterState { held: AtomicUsize::new(0), message_bytes_max, held_bytes_max, reader }))
     }
 
-    /// A message with a body of this length is done with.
+    /// Releases the memory of a processed message with the given body length.
     pub(super) fn release(&self, body_bytes: usize) {
         let bytes = body_bytes.saturating_add(PER_MESSAGE_BYTES);
-        let less = |held: usize| Some(held.saturating_sub(bytes));
-        // Cannot fail: there is always a next value.
-        let _ = self.0.held.fetch_update(Ordering::AcqRel, Ordering::Acquire, less);
+        let subtract = |held: usize| Some(held.saturating_sub(bytes));
+        // This cannot fail because the closure always returns `Some`.
+        let _ = self.0.held.fetch_update(Ordering::AcqRel, Ordering::Acquire, subtract);
         self.0.reader.wake();
     }
 
-    /// Ready when more may be read.
-    pub(super) fn poll_room(&self, context: &mut Context<'_>) -> Poll<()> {
-        if self.has_room() {
+    /// Returns `Poll::Ready` once there is capacity to read more.
+    pub(super) fn poll_capacity(&self, context: &mut Context<'_>) -> Poll<()> {
+        if self.has_capacity() {
             return Poll::Ready(());
         }
         self.0.reader.register(context.waker());
-        // What was released before the waker was there.
-        if self.has_room() { Poll::Ready(()) } else { Poll::Pending }
+        // Check again in case memory was released before the waker was registered.
+        if self.has_capacity() { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.0.held.load(Ordering::Acquire) < self.0.held_bytes_max
     }
 
@@ -81,7 +82,7 @@ impl Meter {
         self.0.held.fetch_add(bytes, Ordering::AcqRel);
     }
 
-    fn announce(&self, bytes: u64) -> io::Result<()> {
+    fn begin_message(&self, bytes: u64) -> io::Result<()> {
         let bytes_max = self.0.message_bytes_max;
         if usize::try_from(bytes).is_ok_and(|bytes| bytes <= bytes_max) {
             self.hold(PER_MESSAGE_BYTES);
@@ -93,47 +94,47 @@ impl Meter {
 
 const CONTENT_HEADER: u8 = 2;
 const CONTENT_BODY: u8 = 3;
-/// Type, channel and size.
+/// The length of a frame header: type, channel and size.
 const FRAME_HEAD_BYTES: usize = 7;
-/// Class, weight and size of the body.
+/// The length of the fixed part of a content header: class, weight and body size.
 const CONTENT_HEAD_BYTES: usize = 12;
 
-/// Where in a frame the stream is.
+/// An incremental parser that tracks the stream's position within a frame.
 #[derive(Debug, Default)]
-pub(super) struct Frames {
-    /// The frame's head, and what is needed of a content header's payload.
+pub(super) struct FrameScanner {
+    /// The frame header, followed by the fixed part of a content header if the frame has one.
     head: Vec<u8>,
-    /// Bytes to come that are passed over, and whether they are of a body.
-    passing: usize,
+    /// The number of bytes left to skip in this frame. `is_body` indicates whether they belong to a message body.
+    skip_bytes: usize,
     is_body: bool,
 }
 
-impl Frames {
-    /// Counts the next bytes of the stream.
+impl FrameScanner {
+    /// Scans the next bytes of the stream and charges their content to `meter`.
     ///
     /// # Errors
-    /// A message is announced that is too large.
-    pub(super) fn pass(&mut self, mut bytes: &[u8], meter: &Meter) -> io::Result<()> {
+    /// Returns an error if a content header declares an oversized body.
+    pub(super) fn pass(&mut self, mut bytes: &[u8], meter: &MemoryMeter) -> io::Result<()> {
         while !bytes.is_empty() {
-            if self.passing > 0 {
-                let (passed, rest) = bytes.split_at(self.passing.min(bytes.len()));
-                self.passing = self.passing.saturating_sub(passed.len());
+            if self.skip_bytes > 0 {
+                let (skipped, rest) = bytes.split_at(self.skip_bytes.min(bytes.len()));
+                self.skip_bytes = self.skip_bytes.saturating_sub(skipped.len());
                 if self.is_body {
-                    // The end of a frame is not part of the body.
-                    meter.hold(passed.len().saturating_sub(usize::from(self.passing == 0)));
+                    // The frame-end byte is not part of the body.
+                    meter.hold(skipped.len().saturating_sub(usize::from(self.skip_bytes == 0)));
                 }
                 bytes = rest;
             } else if let Some((byte, rest)) = bytes.split_first() {
                 self.head.push(*byte);
                 bytes = rest;
-                self.look(meter)?;
+                self.parse_header(meter)?;
             }
         }
         Ok(())
     }
 
-    /// Decides what comes after the head, once there is enough of it.
-    fn look(&mut self, meter: &Meter) -> io::Result<()> {
+    /// Parses the buffered header once it is complete and determines how many bytes to skip.
+    fn parse_header(&mut self, meter: &MemoryMeter) -> io::Result<()> {
         let Some((frame, content)) = self.head.split_first_chunk::<FRAME_HEAD_BYTES>() else { return Ok(()) };
         let [kind, _, _, size @ ..] = *frame;
         let size = usize::try_from(u32::from_be_bytes(size)).unwrap_or(usize::MAX);
@@ -142,9 +143,9 @@ impl Frames {
             return Ok(());
         }
         if let Some(body_size) = content.last_chunk().filter(|_| needed == CONTENT_HEAD_BYTES) {
-            meter.announce(u64::from_be_bytes(*body_size))?;
+            meter.begin_message(u64::from_be_bytes(*body_size))?;
         }
-        self.passing = size.saturating_sub(needed).saturating_add(1);
+        self.skip_bytes = size.saturating_sub(needed).saturating_add(1);
         self.is_body = kind == CONTENT_BODY;
         self.head.clear();
         Ok(())
@@ -169,31 +170,31 @@ mod tests {
         frame(CONTENT_HEADER, &[&[0, 60, 0, 0][..], &size, b"properties"].concat())
     }
 
-    /// A message in frames with at most so much of the body in each.
+    /// Encodes a message whose body frames carry at most `frame_max` bytes each.
     fn message(body: usize, frame_max: usize) -> Vec<u8> {
         let parts = vec![7; body].chunks(frame_max).map(|part| frame(CONTENT_BODY, part)).collect::<Vec<_>>();
         [frame(1, b"deliver"), content_header(body), parts.concat()].concat()
     }
 
-    fn held(meter: &Meter) -> usize {
+    fn held(meter: &MemoryMeter) -> usize {
         meter.0.held.load(Ordering::Acquire)
     }
 
-    fn has_room(meter: &Meter) -> bool {
-        meter.poll_room(&mut Context::from_waker(&noop_waker())).is_ready()
+    fn has_capacity(meter: &MemoryMeter) -> bool {
+        meter.poll_capacity(&mut Context::from_waker(&noop_waker())).is_ready()
     }
 
     #[test]
-    fn a_message_is_taken_at_its_limit_and_refused_one_past_it() {
-        let meter = Meter::new(LARGEST, 0);
-        Frames::default().pass(&message(LARGEST, 300), &meter).unwrap();
-        let error = Frames::default().pass(&content_header(LARGEST + 1), &meter).unwrap_err();
+    fn enforces_message_size_limit() {
+        let meter = MemoryMeter::new(LARGEST, 0);
+        FrameScanner::default().pass(&message(LARGEST, 300), &meter).unwrap();
+        let error = FrameScanner::default().pass(&content_header(LARGEST + 1), &meter).unwrap_err();
         assert!(error.get_ref().is_some_and(|inner| inner.is::<MessageTooLarge>()), "{error}");
     }
 
     #[test]
-    fn what_carries_no_content_is_free_however_long_the_connection_lasts() {
-        let (meter, mut frames) = (Meter::new(LARGEST, 0), Frames::default());
+    fn does_not_count_frames_without_content() {
+        let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
         for _ in 0..100_000 {
             frames.pass(&frame(8, b""), &meter).unwrap();
         }
@@ -201,46 +202,46 @@ mod tests {
     }
 
     #[test]
-    fn reading_waits_at_the_limit_and_goes_on_when_something_is_done_with() {
-        let one = 500 + PER_MESSAGE_BYTES;
-        let (meter, mut frames) = (Meter::new(LARGEST, 3 * one), Frames::default());
+    fn pauses_reading_at_limit_until_memory_is_released() {
+        let message_bytes = 500 + PER_MESSAGE_BYTES;
+        let (meter, mut frames) = (MemoryMeter::new(LARGEST, 3 * message_bytes), FrameScanner::default());
         frames.pass(&message(500, 300), &meter).unwrap();
         frames.pass(&message(500, 300), &meter).unwrap();
         frames.pass(&message(499, 300), &meter).unwrap();
-        assert!(has_room(&meter));
-        // The first byte of the next body would be one past the limit; its header is already.
+        assert!(has_capacity(&meter));
+        // The next content header alone takes the total past the limit.
         frames.pass(&content_header(1), &meter).unwrap();
-        assert!(!has_room(&meter));
+        assert!(!has_capacity(&meter));
         meter.release(500);
-        assert!(has_room(&meter));
+        assert!(has_capacity(&meter));
     }
 
     #[test]
-    fn the_largest_message_alone_is_read_to_its_end() {
-        let (meter, mut frames) = (Meter::new(LARGEST, 0), Frames::default());
+    fn always_reads_single_largest_message() {
+        let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
         frames.pass(&message(LARGEST, 300), &meter).unwrap();
-        assert!(has_room(&meter));
+        assert!(has_capacity(&meter));
     }
 
     #[tokio::test]
-    async fn who_waits_for_room_is_woken() {
-        let (meter, mut frames) = (Meter::new(LARGEST, 0), Frames::default());
+    async fn release_wakes_blocked_reader() {
+        let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
         frames.pass(&[message(LARGEST, 300), message(LARGEST, 300)].concat(), &meter).unwrap();
-        assert!(!has_room(&meter));
+        assert!(!has_capacity(&meter));
         let release = async {
             tokio::task::yield_now().await;
             meter.release(LARGEST);
         };
-        tokio::join!(poll_fn(|context| meter.poll_room(context)), release);
+        tokio::join!(poll_fn(|context| meter.poll_capacity(context)), release);
     }
 
     proptest! {
         #[test]
-        fn what_is_held_is_what_came_however_it_is_cut(
+        fn counts_same_bytes_for_any_chunking(
             bodies in prop::collection::vec((0..LARGEST, 1usize..400), 0..20),
             cuts in prop::collection::vec(1usize..600, 1..50),
         ) {
-            let (meter, mut frames) = (Meter::new(LARGEST, 0), Frames::default());
+            let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
             let bytes: Vec<u8> = bodies.iter().flat_map(|(body, frame_max)| message(*body, *frame_max)).collect();
             let mut rest = bytes.as_slice();
             for cut in cuts.iter().cycle() {

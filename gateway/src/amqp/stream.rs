@@ -1,7 +1,7 @@
-//! The stream that the AMQP library speaks over: one that the policy opened, counted while it arrives, and cut when whoever
-//! asked for it is gone.
-use super::meter::{Frames, Meter};
-use crate::wire::Wire;
+//! The transport for `lapin`: a policy-approved stream with memory accounting that is aborted when its owner is
+//! dropped.
+use super::meter::{FrameScanner, MemoryMeter};
+use crate::transport::Transport;
 use async_rs::{
     Tokio,
     traits::{Executor, Reactor, RuntimeKit},
@@ -23,42 +23,44 @@ use tokio::{
     sync::oneshot,
 };
 
-/// While it lives, so does its stream.
-pub(super) struct Leash(#[expect(dead_code, reason = "its end is what is heard")] oneshot::Sender<()>);
+/// A guard that aborts its [`MeteredStream`] when dropped.
+pub(super) struct StreamGuard(
+    #[expect(dead_code, reason = "only held so that the receiver observes the drop")] oneshot::Sender<()>,
+);
 
-/// A stream.
+/// A stream that charges incoming AMQP content to a [`MemoryMeter`] and stops reading when the meter is full.
 pub(super) struct MeteredStream {
-    wire: Box<dyn Wire>,
-    meter: Meter,
-    frames: Frames,
-    /// `None` once it is gone.
-    leash: Option<oneshot::Receiver<()>>,
+    transport: Box<dyn Transport>,
+    meter: MemoryMeter,
+    frames: FrameScanner,
+    /// Completes when the guard is dropped, and is `None` from then on.
+    guard: Option<oneshot::Receiver<()>>,
 }
 
 impl MeteredStream {
-    pub(super) fn new(wire: Box<dyn Wire>, meter: Meter) -> (Self, Leash) {
-        let (holder, leash) = oneshot::channel();
-        (Self { wire, meter, frames: Frames::default(), leash: Some(leash) }, Leash(holder))
+    pub(super) fn new(transport: Box<dyn Transport>, meter: MemoryMeter) -> (Self, StreamGuard) {
+        let (sender, guard) = oneshot::channel();
+        (Self { transport, meter, frames: FrameScanner::default(), guard: Some(guard) }, StreamGuard(sender))
     }
 
-    /// Fails once the leash is gone.
-    fn poll_leash(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        if let Some(leash) = &mut self.leash
-            && Pin::new(leash).poll(context).is_pending()
+    /// Returns an error once the guard has been dropped.
+    fn poll_guard(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        if let Some(guard) = &mut self.guard
+            && Pin::new(guard).poll(context).is_pending()
         {
             return Ok(());
         }
-        self.leash = None;
+        self.guard = None;
         Err(io::ErrorKind::ConnectionAborted.into())
     }
 }
 
 impl AsyncRead for MeteredStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        self.poll_leash(context)?;
-        ready!(self.meter.poll_room(context));
+        self.poll_guard(context)?;
+        ready!(self.meter.poll_capacity(context));
         let mut buffer = ReadBuf::new(buffer);
-        ready!(Pin::new(&mut self.wire).poll_read(context, &mut buffer))?;
+        ready!(Pin::new(&mut self.transport).poll_read(context, &mut buffer))?;
         let Self { frames, meter, .. } = &mut *self;
         frames.pass(buffer.filled(), meter)?;
         Poll::Ready(Ok(buffer.filled().len()))
@@ -67,43 +69,43 @@ impl AsyncRead for MeteredStream {
 
 impl AsyncWrite for MeteredStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll_leash(context)?;
-        Pin::new(&mut self.wire).poll_write(context, buffer)
+        self.poll_guard(context)?;
+        Pin::new(&mut self.transport).poll_write(context, buffer)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire).poll_flush(context)
+        Pin::new(&mut self.transport).poll_flush(context)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire).poll_shutdown(context)
+        Pin::new(&mut self.transport).poll_shutdown(context)
     }
 }
 
-/// tokio without sockets: what the library may do by itself. It gets its one stream from outside.
+/// A Tokio runtime adapter that cannot open sockets, so that `lapin` can only use the stream that it is given.
 #[derive(Clone)]
-pub(super) struct Sealed(Tokio);
+pub(super) struct SocketlessRuntime(Tokio);
 
-impl Sealed {
-    /// Of the runtime that calls.
+impl SocketlessRuntime {
+    /// Wraps the current Tokio runtime.
     pub(super) fn current() -> Self {
         Self(Tokio::current())
     }
 
-    fn refuse<T>() -> io::Result<T> {
-        Err(io::Error::new(io::ErrorKind::PermissionDenied, "sockets are opened by the policy only"))
+    fn deny<T>() -> io::Result<T> {
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, "sockets must be opened through the gateway policy"))
     }
 }
 
-impl fmt::Debug for Sealed {
+impl fmt::Debug for SocketlessRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sealed")
+        f.write_str("SocketlessRuntime")
     }
 }
 
-impl RuntimeKit for Sealed {}
+impl RuntimeKit for SocketlessRuntime {}
 
-impl Executor for Sealed {
+impl Executor for SocketlessRuntime {
     type Task<T: Send + 'static> = <Tokio as Executor>::Task<T>;
 
     fn block_on<T, F: Future<Output = T>>(&self, future: F) -> T {
@@ -119,7 +121,7 @@ impl Executor for Sealed {
     }
 }
 
-impl Reactor for Sealed {
+impl Reactor for SocketlessRuntime {
     type TcpStream = MeteredStream;
     type Sleep = <Tokio as Reactor>::Sleep;
 
@@ -127,22 +129,22 @@ impl Reactor for Sealed {
         &self,
         _socket: H,
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
-        Self::refuse::<MeteredStream>()
+        Self::deny::<MeteredStream>()
     }
 
-    fn sleep(&self, pause: Duration) -> Self::Sleep {
-        self.0.sleep(pause)
+    fn sleep(&self, delay: Duration) -> Self::Sleep {
+        self.0.sleep(delay)
     }
 
-    fn interval(&self, pause: Duration) -> impl Stream<Item = Instant> + Send + 'static {
-        self.0.interval(pause)
+    fn interval(&self, delay: Duration) -> impl Stream<Item = Instant> + Send + 'static {
+        self.0.interval(delay)
     }
 
     fn tcp_connect_addr(
         &self,
         _address: SocketAddr,
     ) -> impl Future<Output = io::Result<Self::TcpStream>> + Send + 'static {
-        future::ready(Self::refuse())
+        future::ready(Self::deny())
     }
 }
 
@@ -158,11 +160,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_read_while_too_much_is_held() {
+    async fn stops_reading_while_meter_is_full() {
         let (near, mut far) = tokio::io::duplex(8 * 1024);
-        let meter = Meter::new(1, 0);
-        let (mut stream, _leash) = MeteredStream::new(Box::new(near), meter.clone());
-        // Two messages, each with a body of one byte.
+        let meter = MemoryMeter::new(1, 0);
+        let (mut stream, _guard) = MeteredStream::new(Box::new(near), meter.clone());
+        // Send two messages with a one-byte body each.
         for _ in 0..2 {
             far.write_all(&[2, 0, 1, 0, 0, 0, 12, 0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0xce]).await.unwrap();
             far.write_all(&[3, 0, 1, 0, 0, 0, 1, 7, 0xce]).await.unwrap();
@@ -175,14 +177,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_ends_with_its_leash() {
+    async fn dropping_guard_aborts_stream() {
         let (near, _far) = tokio::io::duplex(64);
-        let (mut stream, leash) = MeteredStream::new(Box::new(near), Meter::new(10, 10));
-        let cut = async {
+        let (mut stream, guard) = MeteredStream::new(Box::new(near), MemoryMeter::new(10, 10));
+        let abort = async {
             tokio::task::yield_now().await;
-            drop(leash);
+            drop(guard);
         };
-        let (read, ()) = tokio::join!(read(&mut stream), cut);
+        let (read, ()) = tokio::join!(read(&mut stream), abort);
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
     }
 }

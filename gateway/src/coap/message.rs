@@ -1,13 +1,13 @@
-//! Options of CoAP messages.
+//! Encoding and decoding of CoAP options.
 use crate::{
     error::Failure,
     target::{Target, TargetHost, percent_decoded},
 };
 use coap_lite::{CoapOption, MessageClass, Packet, RequestType};
 
-/// Longest value of a path or query option (RFC 7252, 5.10).
+/// The maximum length of a Uri-Path or Uri-Query option (RFC 7252, section 5.10).
 const OPTION_BYTES_MAX: usize = 255;
-/// Media types and their numbers (the registry of RFC 7252, 12.3).
+/// Media types and their Content-Format numbers (RFC 7252, section 12.3).
 const CONTENT_FORMATS: [(&str, u32); 15] = [
     ("text/plain", 0),
     ("application/link-format", 40),
@@ -26,7 +26,7 @@ const CONTENT_FORMATS: [(&str, u32); 15] = [
     ("application/cose; cose-type=\"cose-sign1\"", 18),
 ];
 
-/// The number of a media type; parameters are not looked at but for those in the table.
+/// Returns the Content-Format number of a media type. Parameters are ignored unless the table has an entry with them.
 pub(super) fn content_format(content_type: &str) -> Option<u32> {
     let wanted = content_type.to_ascii_lowercase();
     let bare = wanted.split(';').next().unwrap_or_default().trim();
@@ -34,13 +34,13 @@ pub(super) fn content_format(content_type: &str) -> Option<u32> {
     exact.or_else(|| CONTENT_FORMATS.iter().find(|(name, _)| *name == bare)).map(|(_, number)| *number)
 }
 
-/// The media type of a response.
-pub(super) fn answer_content_type(response: &Packet) -> Option<String> {
+/// Returns the media type of a response.
+pub(super) fn response_content_type(response: &Packet) -> Option<String> {
     let number = read_uint(response.get_first_option(CoapOption::ContentFormat)?)?;
     CONTENT_FORMATS.iter().find(|(_, other)| *other == number).map(|(name, _)| (*name).to_owned())
 }
 
-/// An unsigned integer as an option: big-endian, without leading zeros.
+/// Encodes an unsigned integer option: big-endian, without leading zeros.
 pub(super) fn uint(value: u32) -> Vec<u8> {
     value.to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect()
 }
@@ -49,10 +49,10 @@ fn read_uint(bytes: &[u8]) -> Option<u32> {
     (bytes.len() <= 4).then(|| bytes.iter().fold(0, |value: u32, byte| (value << 8) | u32::from(*byte)))
 }
 
-/// A request for a target, without token, id and payload.
+/// Builds a request for `target`, without token, message ID or payload.
 ///
 /// # Errors
-/// Malformed if path or query do not fit options.
+/// Returns a `Malformed` failure if a path segment or query parameter is too long for an option.
 pub(super) fn request(target: &Target, method: RequestType) -> Result<Packet, Failure> {
     let mut packet = Packet::new();
     packet.header.code = MessageClass::Request(method);
@@ -65,35 +65,35 @@ pub(super) fn request(target: &Target, method: RequestType) -> Result<Packet, Fa
     for (option, text) in segments.filter(|_| !only_root).chain(queries) {
         let value = percent_decoded(text);
         if value.len() > OPTION_BYTES_MAX {
-            return Err(Failure::malformed("a part of the path or query has more than 255 bytes"));
+            return Err(Failure::malformed("path segment or query parameter exceeds 255 bytes"));
         }
         packet.add_option(option, value);
     }
     Ok(packet)
 }
 
-/// A block option (RFC 7959, 2.2): number, whether more follow, size as a power of two.
+/// A Block1 or Block2 option (RFC 7959, section 2.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Block {
+pub(super) struct BlockOption {
     pub(super) number: usize,
     pub(super) more: bool,
-    /// 16 to 1,024.
+    /// The block size in bytes, a power of two from 16 to 1,024.
     pub(super) size: usize,
 }
 
-impl Block {
+impl BlockOption {
     pub(super) fn encode(self) -> Vec<u8> {
         let exponent = self.size.trailing_zeros().clamp(4, 10).saturating_sub(4);
         let number = u32::try_from(self.number).unwrap_or(u32::MAX) << 4;
         uint(number | (u32::from(self.more) << 3) | exponent)
     }
 
-    /// The block option of a response, if it has a valid one.
-    pub(super) fn of(response: &Packet, option: CoapOption) -> Option<Self> {
+    /// Returns the block option of a response, if it is present and valid.
+    pub(super) fn from_packet(response: &Packet, option: CoapOption) -> Option<Self> {
         let bytes = response.get_first_option(option)?;
         let value = read_uint(bytes).filter(|_| bytes.len() <= 3)?;
         let exponent = value & 7;
-        // 7 is reserved.
+        // The size exponent 7 is reserved.
         (exponent < 7).then(|| Self {
             number: usize::try_from(value >> 4).unwrap_or(usize::MAX),
             more: value & 8 != 0,
@@ -102,18 +102,18 @@ impl Block {
     }
 }
 
-/// The sequence number of a notification; `None` if the message is none.
+/// Returns the sequence number of a notification, or `None` if the message is not a notification.
 pub(super) fn sequence(response: &Packet) -> Option<u32> {
     let bytes = response.get_first_option(CoapOption::Observe)?;
     read_uint(bytes).filter(|_| bytes.len() <= 3)
 }
 
-/// Seconds for which a response is fresh, if it says so.
+/// Returns the Max-Age of a response in seconds, if present.
 pub(super) fn max_age(response: &Packet) -> Option<u32> {
     read_uint(response.get_first_option(CoapOption::MaxAge)?)
 }
 
-/// Whether a notification is newer than the last, in numbers of 24 bits that wrap (RFC 7641, 3.4).
+/// Returns whether `next` is newer than `last`. Sequence numbers have 24 bits and wrap around (RFC 7641, section 3.4).
 pub(super) fn is_newer(last: u32, next: u32) -> bool {
     const HALF: u32 = 1 << 23;
     (last < next && next - last < HALF) || (last > next && last - next > HALF)
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_have_their_golden_bytes() {
+    fn block_options_match_golden_bytes() {
         for (number, more, size, golden) in [
             (0, false, 16, &[][..]),
             (0, true, 1_024, &[0x0e]),
@@ -133,16 +133,16 @@ mod tests {
             (16, true, 1_024, &[0x01, 0x0e]),
             (4_096, false, 1_024, &[0x01, 0x00, 0x06]),
         ] {
-            let block = Block { number, more, size };
+            let block = BlockOption { number, more, size };
             assert_eq!(block.encode(), golden);
             let mut packet = Packet::new();
             packet.add_option(CoapOption::Block2, golden.to_vec());
-            assert_eq!(Block::of(&packet, CoapOption::Block2), Some(block));
+            assert_eq!(BlockOption::from_packet(&packet, CoapOption::Block2), Some(block));
         }
-        for wrong in [&[0x07][..], &[1, 2, 3, 4]] {
+        for invalid in [&[0x07][..], &[1, 2, 3, 4]] {
             let mut packet = Packet::new();
-            packet.add_option(CoapOption::Block2, wrong.to_vec());
-            assert_eq!(Block::of(&packet, CoapOption::Block2), None);
+            packet.add_option(CoapOption::Block2, invalid.to_vec());
+            assert_eq!(BlockOption::from_packet(&packet, CoapOption::Block2), None);
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn media_types_have_their_numbers() {
+    fn maps_media_types_to_content_formats() {
         assert_eq!(content_format("application/json; charset=utf-8"), Some(50));
         assert_eq!(content_format("application/cose; cose-type=\"cose-sign1\""), Some(18));
         assert_eq!(content_format("image/png"), None);

@@ -1,19 +1,19 @@
-//! Following a resource (RFC 7641).
+//! CoAP resource observation (RFC 7641).
 //!
-//! A notification that the thing wants confirmed is acknowledged when somebody vouched for it: until then the thing sends it
-//! again. The registration is renewed before the thing's last word grows stale, so that one that forgot its observers, as after
-//! a restart, is found again.
+//! A confirmable notification is acknowledged only after the subscriber accepts it, so the device retransmits it until
+//! then. The registration is renewed before the last notification expires. This restores the observation if the device
+//! loses its observers, for example in a restart.
 use super::{
     message::{self, request},
     receive_body,
-    socket::{Registration, Socket},
+    socket::{CoapSocket, Registration},
 };
 use crate::{
     error::Failure,
     exchange::{Exchange, Response},
     limits,
     policy::Admitted,
-    subscription::{Delivery, Line, Message, Window},
+    subscription::{AckWindow, Delivery, InboundMessage, SubscriptionSink},
     thing::Operation,
 };
 use coap_lite::{CoapOption, MessageType, Packet, RequestType};
@@ -24,138 +24,149 @@ use std::{
 };
 use tokio::time::{Instant, sleep_until};
 
-/// Age of a state that a thing says nothing about (RFC 7252, 5.10.5), and the longest after which it is asked again.
+/// The default Max-Age (RFC 7252, section 5.10.5), which is also the longest interval between renewals.
 const RENEWAL_SECONDS_MAX: u32 = 60;
-/// The shortest: a thing whose word is stale at once is not asked without end.
+/// The shortest interval between renewals. It prevents a busy loop when a device sends a Max-Age of zero.
 const RENEWAL_SECONDS_MIN: u32 = 5;
-/// Time after which any notification is newer (RFC 7641, 3.4).
-const ORDER_LASTS: Duration = Duration::from_secs(128);
-/// A notification that says the same within this time, under no newer number, is a copy.
-const COPY_TIME: Duration = Duration::from_secs(1);
-/// Notifications whose repetitions are known (repetitions come within EXCHANGE_LIFETIME, but a thing has few on the way).
-const REMEMBERED_MAX: usize = 64;
+/// The time after which any notification counts as newer, regardless of its sequence number (RFC 7641, section 3.4).
+const REORDERING_WINDOW: Duration = Duration::from_secs(128);
+/// The period in which a notification with the same payload and no newer sequence number counts as a duplicate.
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(1);
+/// The number of message IDs kept to detect retransmissions. These can arrive for up to EXCHANGE_LIFETIME, but a device
+/// has few notifications in flight.
+const SEEN_IDS_MAX: usize = 64;
 
-/// Follows a resource until the thing is lost.
+/// Observes a resource until the observation fails.
 ///
 /// # Errors
-/// [`Failure`], always; refused by the thing if the resource cannot be observed.
-pub(crate) async fn follow(admitted: &Admitted, exchange: &Exchange, line: &mut Line) -> Result<Infallible, Failure> {
-    let mut observation = Observation::new(admitted, exchange).await?;
-    let outlet = line.outlet();
-    let mut window = Window::new();
-    // Of what is out, by number: what to acknowledge, if the thing waits for it.
-    let mut out: BTreeMap<u64, Option<Packet>> = BTreeMap::new();
+/// Returns the [`Failure`] that ended the observation. Its code is `RejectedByThing` if the resource is not observable.
+pub(crate) async fn run_subscription(
+    admitted: &Admitted,
+    exchange: &Exchange,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    let mut observer = ResourceObserver::new(admitted, exchange).await?;
+    let sender = sink.sender();
+    let mut window = AckWindow::new();
+    // The delivered messages by number, each with the packet to acknowledge if it was confirmable.
+    let mut unsettled: BTreeMap<u64, Option<Packet>> = BTreeMap::new();
     let mut next_number = 0_u64;
     let mut waiting: Option<(Response, Option<Packet>, Delivery)> = None;
     loop {
         tokio::select! {
-            state = observation.next(), if waiting.is_none() && !window.is_full() => {
-                let (answer, confirmable) = state?;
-                // An event's resource may have nothing to say before the first one.
-                let is_last_event = !line.established && !observation.is_state;
-                let is_nothing = is_last_event && answer.body.is_empty();
-                line.established = true;
-                if is_nothing {
+            state = observer.next(), if waiting.is_none() && !window.is_full() => {
+                let (response, confirmable) = state?;
+                // An event resource may be empty until the first event occurs.
+                let is_last_event = !sink.established && !observer.is_property;
+                let is_empty = is_last_event && response.body.is_empty();
+                sink.established = true;
+                if is_empty {
                     if let Some(packet) = confirmable {
-                        observation.acknowledge(&packet).await?;
+                        observer.acknowledge(&packet).await?;
                     }
                 } else {
-                    // Who registers is told what happened last, which may have been heard before a restart.
-                    let delivery = if is_last_event { Delivery::Again } else { Delivery::First };
-                    waiting = Some((answer, confirmable, delivery));
+                    // The response to a registration repeats the last event, which may have been received before a
+                    // restart.
+                    let delivery = if is_last_event { Delivery::Redelivered } else { Delivery::First };
+                    waiting = Some((response, confirmable, delivery));
                 }
             }
-            room = outlet.room(), if waiting.is_some() => {
-                let room = room?;
-                if let Some((answer, confirmable, delivery)) = waiting.take() {
-                    out.insert(next_number, confirmable);
+            permit = sender.reserve(), if waiting.is_some() => {
+                let permit = permit?;
+                if let Some((response, confirmable, delivery)) = waiting.take() {
+                    unsettled.insert(next_number, confirmable);
                     next_number = next_number.saturating_add(1);
-                    room.send(Ok(Message { delivery, ..window.put(answer.body, answer.content_type) }));
+                    permit.send(Ok(InboundMessage { delivery, ..window.put(response.body, response.content_type) }));
                 }
             }
             settlement = window.settled() => {
-                let Some(confirmable) = out.remove(&settlement.number) else { continue };
+                let Some(confirmable) = unsettled.remove(&settlement.number) else { continue };
                 if !settlement.accepted {
-                    return Err(Failure::unreachable("a message was given back: the observation begins anew"));
+                    return Err(Failure::unreachable("message was released without acknowledgment; registering again"));
                 }
                 if let Some(packet) = confirmable {
-                    observation.acknowledge(&packet).await?;
+                    observer.acknowledge(&packet).await?;
                 }
             }
         }
     }
 }
 
-/// One observation of a resource.
-struct Observation {
-    socket: Socket,
+/// The client state of one resource observation.
+struct ResourceObserver {
+    socket: CoapSocket,
     template: Packet,
-    /// Events are told apart; of a property only the newest state counts.
-    is_state: bool,
+    /// Whether the resource is a property. Only the newest state of a property matters, whereas every event is
+    /// delivered.
+    is_property: bool,
     registration: Option<Registration>,
     renewal: Instant,
     last: Option<(u32, Instant)>,
     last_body: Option<Response>,
-    /// Message ids of notifications that were seen, and whether they are acknowledged.
+    /// The message IDs of recent notifications, and whether each has been acknowledged.
     seen: VecDeque<(u16, bool)>,
-    /// A notification whose later blocks are still to be fetched.
-    begun: Option<Packet>,
+    /// A notification whose remaining blocks have not been fetched yet.
+    pending: Option<Packet>,
 }
 
-impl Observation {
+impl ResourceObserver {
     async fn new(admitted: &Admitted, exchange: &Exchange) -> Result<Self, Failure> {
-        let mut socket = Socket::connect(admitted.address()).await?;
+        let mut socket = CoapSocket::connect(admitted.address()).await?;
         let template = request(admitted.target(), RequestType::Get)?;
-        let registration = Some(socket.register(registering(&template))?);
+        let registration = Some(socket.register(observe_request(&template))?);
         Ok(Self {
             socket,
             template,
-            is_state: exchange.operation == Operation::ObserveProperty,
+            is_property: exchange.operation == Operation::ObserveProperty,
             registration,
             renewal: renewal(RENEWAL_SECONDS_MAX),
             last: None,
             last_body: None,
             seen: VecDeque::new(),
-            begun: None,
+            pending: None,
         })
     }
 
-    /// The next state or event, and what to acknowledge for it. May be cancelled: a notification that was begun is gone on with.
+    /// Returns the next state or event, with the packet to acknowledge for it.
+    ///
+    /// This method is cancel safe: the next call resumes a partially fetched notification.
     async fn next(&mut self) -> Result<(Response, Option<Packet>), Failure> {
         loop {
-            if let Some(packet) = self.begun.clone() {
+            if let Some(packet) = self.pending.clone() {
                 let fetched = receive_body(&mut self.socket, &self.template, packet.clone(), limits::UPLINK_BYTES_MAX);
-                let answer = fetched.await;
-                self.begun = None;
-                let answer = answer?;
-                // What a renewal answers is known already.
-                if packet.header.get_type() == MessageType::Acknowledgement && self.last_body.as_ref() == Some(&answer)
+                let response = fetched.await;
+                self.pending = None;
+                let response = response?;
+                // Skip a renewal response that repeats the last payload.
+                if packet.header.get_type() == MessageType::Acknowledgement
+                    && self.last_body.as_ref() == Some(&response)
                 {
                     continue;
                 }
                 let confirmable = (packet.header.get_type() == MessageType::Confirmable).then_some(packet);
-                self.last_body = Some(answer.clone());
-                return Ok((answer, confirmable));
+                self.last_body = Some(response.clone());
+                return Ok((response, confirmable));
             }
             let wake = self.registration.as_ref().map_or(self.renewal, Registration::next);
             tokio::select! {
-                packet = self.socket.next() => self.take(packet?).await?,
+                packet = self.socket.next() => self.handle_packet(packet?).await?,
                 () = sleep_until(wake) => match &mut self.registration {
                     Some(registration) => self.socket.repeat(registration).await?,
-                    None => self.registration = Some(self.socket.register(registering(&self.template))?),
+                    None => self.registration = Some(self.socket.register(observe_request(&self.template))?),
                 },
             }
         }
     }
 
-    /// Sorts a message in; a notification that counts becomes the one that is begun.
-    async fn take(&mut self, packet: Packet) -> Result<(), Failure> {
+    /// Handles an incoming packet. A notification that should be delivered is stored in `pending`.
+    async fn handle_packet(&mut self, packet: Packet) -> Result<(), Failure> {
         let kind = packet.header.get_type();
-        let is_answer = self.registration.as_ref().is_some_and(|asked| asked.id == packet.header.message_id)
-            && matches!(kind, MessageType::Acknowledgement | MessageType::Reset);
-        if is_answer {
+        let is_registration_reply =
+            self.registration.as_ref().is_some_and(|registration| registration.id == packet.header.message_id)
+                && matches!(kind, MessageType::Acknowledgement | MessageType::Reset);
+        if is_registration_reply {
             if kind == MessageType::Reset {
-                return Err(Failure::refused("the thing resets"));
+                return Err(Failure::rejected("device sent a CoAP reset"));
             }
             self.registration = None;
             self.renewal = renewal(RENEWAL_SECONDS_MAX);
@@ -163,19 +174,19 @@ impl Observation {
         if !self.socket.is_notification(&packet) {
             return self.socket.reject(&packet).await;
         }
-        if kind == MessageType::Acknowledgement && !is_answer {
+        if kind == MessageType::Acknowledgement && !is_registration_reply {
             return Ok(());
         }
-        // Whatever the thing says under the token shows that it heard.
+        // Any response with our token shows that the device received the registration.
         self.registration = None;
         if kind == MessageType::Confirmable {
             match self.seen.iter().find(|(id, _)| *id == packet.header.message_id) {
-                // Sent again because nobody vouched for it yet.
+                // This is a retransmission of a notification that the subscriber has not accepted yet.
                 Some((_, false)) => return Ok(()),
                 Some((_, true)) => return self.socket.acknowledge(&packet).await,
                 None => {
                     self.seen.push_back((packet.header.message_id, false));
-                    if self.seen.len() > REMEMBERED_MAX {
+                    if self.seen.len() > SEEN_IDS_MAX {
                         self.seen.pop_front();
                     }
                 }
@@ -183,34 +194,35 @@ impl Observation {
         }
         self.renewal = renewal(message::max_age(&packet).unwrap_or(RENEWAL_SECONDS_MAX));
         let Some(sequence) = message::sequence(&packet) else {
-            // The last word of an observation: an error, or a state that is not followed.
+            // A response without the Observe option ends the observation. It carries an error or a one-time state.
             self.socket.acknowledge(&packet).await?;
             receive_body(&mut self.socket, &self.template, packet, limits::UPLINK_BYTES_MAX).await?;
             return Err(match self.last {
-                None => Failure::refused("the resource cannot be observed"),
-                Some(_) => Failure::unreachable("the thing ended the observation"),
+                None => Failure::rejected("resource is not observable"),
+                Some(_) => Failure::unreachable("device ended the observation"),
             });
         };
         let is_stale = self.last.is_some_and(|(last, when)| {
-            !is_answer && when.elapsed() < ORDER_LASTS && !message::is_newer(last, sequence)
+            !is_registration_reply && when.elapsed() < REORDERING_WINDOW && !message::is_newer(last, sequence)
         });
-        // node-coap, and so node-wot, keeps an observer for each renewal and tells them all: those too many are ended.
-        let is_copy = self.last.is_some_and(|(_, when)| when.elapsed() < COPY_TIME)
+        // node-coap, which node-wot uses, adds an observer for each renewal and notifies all of them. Cancel the extra
+        // ones.
+        let is_duplicate = self.last.is_some_and(|(_, when)| when.elapsed() < DUPLICATE_WINDOW)
             && self.last_body.as_ref().is_some_and(|last| last.body == packet.payload);
-        if is_stale && is_copy {
+        if is_stale && is_duplicate {
             return self.socket.reset(&packet).await;
         }
-        if is_stale && self.is_state {
+        if is_stale && self.is_property {
             return self.acknowledge(&packet).await;
         }
         if !is_stale {
             self.last = Some((sequence, Instant::now()));
         }
-        self.begun = Some(packet);
+        self.pending = Some(packet);
         Ok(())
     }
 
-    /// Tells the thing that a notification need not come again.
+    /// Acknowledges a notification, so that the device stops retransmitting it.
     async fn acknowledge(&mut self, packet: &Packet) -> Result<(), Failure> {
         for (id, acknowledged) in &mut self.seen {
             *acknowledged |= *id == packet.header.message_id;
@@ -219,7 +231,7 @@ impl Observation {
     }
 }
 
-fn registering(template: &Packet) -> Packet {
+fn observe_request(template: &Packet) -> Packet {
     let mut packet = template.clone();
     packet.add_option(CoapOption::Observe, Vec::new());
     packet

@@ -1,50 +1,54 @@
-//! Following over HTTP by long polling (RFC 6202): the thing answers a request when it has news. Nobody keeps what it says between
-//! two requests.
+//! HTTP subscriptions by long polling (RFC 6202). The device responds when it has new data. Events that occur between
+//! two requests are lost.
 use crate::{
     error::{Failure, FailureCode},
     exchange::{Exchange, Response},
     limits,
-    subscription::{Line, Window},
+    subscription::{AckWindow, SubscriptionSink},
 };
 use std::{convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// A request is made anew after this: a connection may have died without a word.
+/// The time after which a pending request is reissued, in case the connection has died silently.
 const WAIT_MAX: Duration = Duration::from_secs(120);
-/// Least time between two requests.
+/// The minimum interval between two requests.
 const PERIOD_MIN: Duration = Duration::from_millis(100);
-/// The same after an answer without news.
+/// The minimum interval after a response without new data.
 const IDLE_PERIOD_MIN: Duration = Duration::from_secs(1);
 
-/// Asks again and again, until that fails.
-pub(super) async fn follow<F>(exchange: &Exchange, ask: impl Fn() -> F, line: &mut Line) -> Result<Infallible, Failure>
+/// Polls repeatedly until a request fails.
+pub(super) async fn run_subscription<F>(
+    exchange: &Exchange,
+    poll: impl Fn() -> F,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure>
 where
     F: Future<Output = Result<Response, Failure>>,
 {
-    let (outlet, mut window, mut last) = (line.outlet(), Window::new(), None);
+    let (sender, mut window, mut last) = (sink.sender(), AckWindow::new(), None);
     loop {
         while window.is_full() {
             window.settled().await;
         }
-        let asked = Instant::now();
-        let answer = match timeout(WAIT_MAX, ask()).await {
-            Ok(Ok(answer)) => Some(answer),
+        let started = Instant::now();
+        let response = match timeout(WAIT_MAX, poll()).await {
+            Ok(Ok(response)) => Some(response),
             Ok(Err(failure)) if failure.code != FailureCode::Timeout => return Err(failure),
             _ => None,
         };
-        line.established = true;
-        // A form that does not say `longpoll` may be that of a server which always answers at once.
-        let is_polled = exchange.form.subprotocol.is_none() && asked.elapsed() < IDLE_PERIOD_MIN;
-        let is_repeated = |answer: &Response| is_polled && last.as_ref() == Some(&answer.body);
-        let Some(answer) = answer.filter(|answer| !answer.body.is_empty() && !is_repeated(answer)) else {
-            sleep_until(asked + IDLE_PERIOD_MIN).await;
+        sink.established = true;
+        // If the form does not specify `longpoll`, the server may always respond immediately with the current value.
+        let is_polled = exchange.form.subprotocol.is_none() && started.elapsed() < IDLE_PERIOD_MIN;
+        let is_repeated = |response: &Response| is_polled && last.as_ref() == Some(&response.body);
+        let Some(response) = response.filter(|response| !response.body.is_empty() && !is_repeated(response)) else {
+            sleep_until(started + IDLE_PERIOD_MIN).await;
             continue;
         };
-        if answer.body.len() > limits::UPLINK_BYTES_MAX {
+        if response.body.len() > limits::UPLINK_BYTES_MAX {
             return Err(Failure::too_large_for(limits::UPLINK_BYTES_MAX));
         }
-        last = Some(answer.body.clone());
-        outlet.room().await?.send(Ok(window.put(answer.body, answer.content_type)));
-        sleep_until(asked + PERIOD_MIN).await;
+        last = Some(response.body.clone());
+        sender.reserve().await?.send(Ok(window.put(response.body, response.content_type)));
+        sleep_until(started + PERIOD_MIN).await;
     }
 }

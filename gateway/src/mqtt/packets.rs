@@ -1,4 +1,4 @@
-//! Packets of MQTT 5 (OASIS 2019) and 3.1.1 (OASIS 2014), as far as this side needs them.
+//! Encoding and decoding of the client-side packets of MQTT 5 (OASIS 2019) and 3.1.1 (OASIS 2014).
 use crate::{error::Failure, limits};
 use bytes::{Bytes, BytesMut};
 use rumqttc::{
@@ -7,93 +7,93 @@ use rumqttc::{
     v5::mqttbytes::{QoS as QoS5, v5},
 };
 
-/// Seconds within which a broker hears from this side.
+/// The keep-alive interval in seconds.
 pub(super) const KEEP_ALIVE_SECONDS: u16 = 30;
-/// What topic and properties add to a payload.
+/// The allowance for the topic and properties of a packet, in addition to its payload.
 pub(super) const OVERHEAD_BYTES: usize = 4 * 1024;
 
-/// A version of the protocol.
+/// An MQTT protocol version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Version {
     V5,
     V311,
 }
 
-/// How to connect.
-pub(super) struct Greeting {
+/// The parameters of a CONNECT packet.
+pub(super) struct ConnectOptions {
     pub(super) client_id: String,
     pub(super) login: Option<(String, String)>,
-    /// Whether the broker keeps a session of this name; else it forgets at once.
+    /// Whether the broker should keep the session after the client disconnects.
     pub(super) keeps_session: bool,
     pub(super) payload_bytes_max: usize,
 }
 
-/// Why there is no connection.
-pub(super) enum Refusal {
-    /// The broker speaks another version.
+/// The reason why a handshake failed.
+pub(super) enum ConnectError {
+    /// The broker does not support the requested protocol version.
     OtherVersion,
     Failed(Failure),
 }
 
-impl From<Failure> for Refusal {
+impl From<Failure> for ConnectError {
     fn from(failure: Failure) -> Self {
         Self::Failed(failure)
     }
 }
 
-/// A message on its way out, or come in.
+/// An incoming or outgoing application message.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Post {
+pub(super) struct MqttMessage {
     pub(super) topic: String,
     pub(super) payload: Bytes,
     pub(super) retain: bool,
-    /// The broker delivered it before, and got no acknowledgement.
+    /// Whether the broker is redelivering a message that was not acknowledged.
     pub(super) dup: bool,
-    /// Of this side's or the broker's count; 0 for what needs no acknowledgement.
+    /// The packet ID, or 0 if the message needs no acknowledgment.
     pub(super) id: u16,
-    // In version 5 only:
+    // The remaining fields exist only in MQTT 5.
     pub(super) content_type: Option<String>,
     pub(super) response_topic: Option<String>,
     pub(super) correlation: Option<Bytes>,
 }
 
-/// What comes from a broker.
+/// A packet received from the broker.
 #[derive(Debug)]
 pub(super) enum Incoming {
-    Post(Post),
-    /// A message above the limit; its bytes are left out.
+    MqttMessage(MqttMessage),
+    /// An oversized message, whose payload was discarded.
     TooLarge {
         id: u16,
     },
-    /// A message is the broker's now.
+    /// The broker acknowledged a published message.
     Published {
         id: u16,
     },
-    /// A message was taken, but nobody listens.
-    Unheard,
+    /// The broker accepted a published message, but its topic has no subscribers.
+    NoSubscribers,
     Subscribed,
-    /// Something was refused, with the broker's word for it.
-    Refused(String),
+    /// The broker rejected a publication or subscription for the given reason.
+    Rejected(String),
     Other,
 }
 
-/// Writes a greeting.
-pub(super) fn connect(version: Version, greeting: &Greeting, bytes: &mut BytesMut) -> Result<(), Failure> {
+/// Encodes a CONNECT packet.
+pub(super) fn connect(version: Version, options: &ConnectOptions, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
-        Version::V5 => write_v5(connect_v5(greeting), bytes),
-        Version::V311 => write_v4(connect_v4(greeting), bytes),
+        Version::V5 => write_v5(connect_v5(options), bytes),
+        Version::V311 => write_v4(connect_v4(options), bytes),
     }
 }
 
-/// Reads the answer to a greeting: whether the broker had kept the session.
-pub(super) fn welcome(version: Version, packet: BytesMut) -> Result<bool, Refusal> {
+/// Decodes a CONNACK packet and returns whether the broker resumed an existing session.
+pub(super) fn read_connack(version: Version, packet: BytesMut) -> Result<bool, ConnectError> {
     match version {
-        Version::V5 => welcomed_v5(packet),
-        Version::V311 => welcomed_v4(packet),
+        Version::V5 => read_connack_v5(packet),
+        Version::V311 => read_connack_v4(packet),
     }
 }
 
-/// Writes a subscription to a topic, with quality of service 1.
+/// Encodes a SUBSCRIBE packet with QoS 1.
 pub(super) fn subscribe(version: Version, id: u16, topic: &str, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
         Version::V5 => {
@@ -109,7 +109,7 @@ pub(super) fn subscribe(version: Version, id: u16, topic: &str, bytes: &mut Byte
     }
 }
 
-/// Writes the end of a subscription.
+/// Encodes an UNSUBSCRIBE packet.
 pub(super) fn unsubscribe(version: Version, id: u16, topic: &str, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
         Version::V5 => {
@@ -125,31 +125,31 @@ pub(super) fn unsubscribe(version: Version, id: u16, topic: &str, bytes: &mut By
     }
 }
 
-/// Writes a message with quality of service 1, or 0 if that is its id.
-pub(super) fn publish(version: Version, id: u16, post: Post, bytes: &mut BytesMut) -> Result<(), Failure> {
+/// Encodes a PUBLISH packet with QoS 1, or with QoS 0 if `id` is 0.
+pub(super) fn publish(version: Version, id: u16, message: MqttMessage, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
         Version::V5 => {
             let properties = v5::PublishProperties {
-                content_type: post.content_type,
-                response_topic: post.response_topic,
-                correlation_data: post.correlation,
+                content_type: message.content_type,
+                response_topic: message.response_topic,
+                correlation_data: message.correlation,
                 ..Default::default()
             };
-            let quality = if id == 0 { QoS5::AtMostOnce } else { QoS5::AtLeastOnce };
-            let mut packet = v5::Publish::new(post.topic, quality, post.payload, Some(properties));
-            (packet.pkid, packet.retain) = (id, post.retain);
+            let qos = if id == 0 { QoS5::AtMostOnce } else { QoS5::AtLeastOnce };
+            let mut packet = v5::Publish::new(message.topic, qos, message.payload, Some(properties));
+            (packet.pkid, packet.retain) = (id, message.retain);
             write_v5(v5::Packet::Publish(packet), bytes)
         }
         Version::V311 => {
-            let quality = if id == 0 { QoS4::AtMostOnce } else { QoS4::AtLeastOnce };
-            let mut packet = v4::Publish::from_bytes(post.topic, quality, post.payload);
-            (packet.pkid, packet.retain) = (id, post.retain);
+            let qos = if id == 0 { QoS4::AtMostOnce } else { QoS4::AtLeastOnce };
+            let mut packet = v4::Publish::from_bytes(message.topic, qos, message.payload);
+            (packet.pkid, packet.retain) = (id, message.retain);
             write_v4(v4::Packet::Publish(packet), bytes)
         }
     }
 }
 
-/// Writes the acknowledgement of a message.
+/// Encodes a PUBACK packet.
 pub(super) fn acknowledge(version: Version, id: u16, bytes: &mut BytesMut) -> Result<(), Failure> {
     match version {
         Version::V5 => write_v5(v5::Packet::PubAck(v5::PubAck::new(id, None)), bytes),
@@ -157,7 +157,7 @@ pub(super) fn acknowledge(version: Version, id: u16, bytes: &mut BytesMut) -> Re
     }
 }
 
-/// Reads what a broker says.
+/// Decodes a packet from the broker.
 pub(super) fn read(version: Version, packet: BytesMut) -> Result<Incoming, Failure> {
     match version {
         Version::V5 => incoming_v5(packet),
@@ -166,7 +166,7 @@ pub(super) fn read(version: Version, packet: BytesMut) -> Result<Incoming, Failu
 }
 
 fn malformed(error: impl std::fmt::Display) -> Failure {
-    Failure::malformed(format!("the broker's packet: {error}"))
+    Failure::malformed(format!("invalid MQTT packet: {error}"))
 }
 
 fn write_v5(packet: v5::Packet, bytes: &mut BytesMut) -> Result<(), Failure> {
@@ -177,59 +177,59 @@ fn write_v4(packet: v4::Packet, bytes: &mut BytesMut) -> Result<(), Failure> {
     packet.write(bytes, usize::MAX).map(|_| ()).map_err(malformed)
 }
 
-fn connect_v5(greeting: &Greeting) -> v5::Packet {
+fn connect_v5(options: &ConnectOptions) -> v5::Packet {
     let mut properties = v5::ConnectProperties::new();
     properties.receive_maximum = u16::try_from(limits::UNSETTLED_MAX).ok();
-    if greeting.keeps_session {
+    if options.keeps_session {
         properties.session_expiry_interval = u32::try_from(limits::SESSION_EXPIRY.as_secs()).ok();
     }
     let connect = v5::Connect {
         keep_alive: KEEP_ALIVE_SECONDS,
-        client_id: greeting.client_id.clone(),
-        clean_start: !greeting.keeps_session,
+        client_id: options.client_id.clone(),
+        clean_start: !options.keeps_session,
         properties: Some(properties),
     };
-    let login = greeting.login.as_ref().map(|(user, password)| v5::Login::new(user, password));
+    let login = options.login.as_ref().map(|(user, password)| v5::Login::new(user, password));
     v5::Packet::Connect(connect, None, login)
 }
 
-fn connect_v4(greeting: &Greeting) -> v4::Packet {
-    let mut connect = v4::Connect::new(&greeting.client_id);
+fn connect_v4(options: &ConnectOptions) -> v4::Packet {
+    let mut connect = v4::Connect::new(&options.client_id);
     connect.keep_alive = KEEP_ALIVE_SECONDS;
-    connect.clean_session = !greeting.keeps_session;
-    if let Some((user, password)) = &greeting.login {
+    connect.clean_session = !options.keeps_session;
+    if let Some((user, password)) = &options.login {
         connect.set_login(user, password);
     }
     v4::Packet::Connect(connect)
 }
 
-fn welcomed_v5(mut packet: BytesMut) -> Result<bool, Refusal> {
+fn read_connack_v5(mut packet: BytesMut) -> Result<bool, ConnectError> {
     use v5::ConnectReturnCode::{ServerBusy, ServerUnavailable, Success, UnsupportedProtocolVersion};
-    // Four bytes are what 3.1.1 answers; version 5 has one more at least.
+    // An MQTT 3.1.1 CONNACK has four bytes. An MQTT 5 CONNACK has at least five.
     if packet.len() == 4 {
-        return Err(Refusal::OtherVersion);
+        return Err(ConnectError::OtherVersion);
     }
     match v5::Packet::read(&mut packet, None).map_err(malformed)? {
         v5::Packet::ConnAck(ack) => match ack.code {
             Success => Ok(ack.session_present),
-            UnsupportedProtocolVersion => Err(Refusal::OtherVersion),
-            ServerBusy | ServerUnavailable => Err(Failure::unreachable("the broker is busy").into()),
-            other => Err(Failure::refused(format!("the broker refuses: {other:?}")).into()),
+            UnsupportedProtocolVersion => Err(ConnectError::OtherVersion),
+            ServerBusy | ServerUnavailable => Err(Failure::unreachable("broker is busy or unavailable").into()),
+            other => Err(Failure::rejected(format!("broker rejected the connection: {other:?}")).into()),
         },
-        _ => Err(Failure::malformed("the broker does not greet").into()),
+        _ => Err(Failure::malformed("broker did not respond with CONNACK").into()),
     }
 }
 
-fn welcomed_v4(mut packet: BytesMut) -> Result<bool, Refusal> {
+fn read_connack_v4(mut packet: BytesMut) -> Result<bool, ConnectError> {
     use v4::ConnectReturnCode::{RefusedProtocolVersion, ServiceUnavailable, Success};
     match v4::Packet::read(&mut packet, usize::MAX).map_err(malformed)? {
         v4::Packet::ConnAck(ack) => match ack.code {
             Success => Ok(ack.session_present),
-            RefusedProtocolVersion => Err(Refusal::OtherVersion),
-            ServiceUnavailable => Err(Failure::unreachable("the broker is busy").into()),
-            other => Err(Failure::refused(format!("the broker refuses: {other:?}")).into()),
+            RefusedProtocolVersion => Err(ConnectError::OtherVersion),
+            ServiceUnavailable => Err(Failure::unreachable("broker is busy or unavailable").into()),
+            other => Err(Failure::rejected(format!("broker rejected the connection: {other:?}")).into()),
         },
-        _ => Err(Failure::malformed("the broker does not greet").into()),
+        _ => Err(Failure::malformed("broker did not respond with CONNACK").into()),
     }
 }
 
@@ -238,7 +238,7 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
     Ok(match Packet::read(&mut packet, None).map_err(malformed)? {
         Packet::Publish(publish) => {
             let properties = publish.properties.unwrap_or_default();
-            Incoming::Post(Post {
+            Incoming::MqttMessage(MqttMessage {
                 topic: String::from_utf8(publish.topic.to_vec()).map_err(malformed)?,
                 payload: publish.payload,
                 retain: publish.retain,
@@ -251,17 +251,17 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
         }
         Packet::PubAck(ack) => match ack.reason {
             PubAckReason::Success => Incoming::Published { id: ack.pkid },
-            PubAckReason::NoMatchingSubscribers => Incoming::Unheard,
-            other => Incoming::Refused(format!("{other:?}")),
+            PubAckReason::NoMatchingSubscribers => Incoming::NoSubscribers,
+            other => Incoming::Rejected(format!("{other:?}")),
         },
         Packet::SubAck(ack) => {
             match ack.return_codes.iter().find(|code| !matches!(code, SubscribeReasonCode::Success(_))) {
                 None => Incoming::Subscribed,
-                Some(code) => Incoming::Refused(format!("{code:?}")),
+                Some(code) => Incoming::Rejected(format!("{code:?}")),
             }
         }
         Packet::Disconnect(end) => {
-            return Err(Failure::unreachable(format!("the broker ends the connection: {:?}", end.reason_code)));
+            return Err(Failure::unreachable(format!("broker disconnected: {:?}", end.reason_code)));
         }
         _ => Incoming::Other,
     })
@@ -270,19 +270,19 @@ fn incoming_v5(mut packet: BytesMut) -> Result<Incoming, Failure> {
 fn incoming_v4(mut packet: BytesMut) -> Result<Incoming, Failure> {
     use v4::{Packet, SubscribeReasonCode};
     Ok(match Packet::read(&mut packet, usize::MAX).map_err(malformed)? {
-        Packet::Publish(publish) => Incoming::Post(Post {
+        Packet::Publish(publish) => Incoming::MqttMessage(MqttMessage {
             topic: publish.topic,
             payload: publish.payload,
             retain: publish.retain,
             dup: publish.dup,
             id: publish.pkid,
-            ..Post::default()
+            ..MqttMessage::default()
         }),
         Packet::PubAck(ack) => Incoming::Published { id: ack.pkid },
         Packet::SubAck(ack) if ack.return_codes.iter().all(|code| matches!(code, SubscribeReasonCode::Success(_))) => {
             Incoming::Subscribed
         }
-        Packet::SubAck(_) => Incoming::Refused("the subscription".to_owned()),
+        Packet::SubAck(_) => Incoming::Rejected("subscription failed".to_owned()),
         _ => Incoming::Other,
     })
 }

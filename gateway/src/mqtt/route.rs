@@ -1,21 +1,21 @@
-//! [`Route`]: which topics a subscription has, and whose messages are those that come on them.
-use super::{connection::Connection, packets::Post};
+//! Determines the topics of a subscription and attributes incoming messages to things.
+use super::{connection::MqttConnection, packets::MqttMessage};
 use crate::{
     error::Failure,
     filter::{TopicFilter, Variables},
     limits,
     policy::Policy,
-    sparkplug::{Event, Host},
-    subscription::{Delivery, Line},
+    sparkplug::{SparkplugEvent, SparkplugHost},
+    subscription::{Delivery, SubscriptionSink},
     target::Target,
 };
 use alloy_primitives::{hex, keccak256};
 use bytes::Bytes;
 use std::time::Instant;
 
-/// A message of a thing, before it has a receipt.
+/// A device message that does not have an ack handle yet.
 #[derive(Default)]
-pub(super) struct Routed {
+pub(super) struct RoutedMessage {
     pub(super) body: Bytes,
     pub(super) content_type: Option<String>,
     pub(super) delivery: Delivery,
@@ -23,48 +23,51 @@ pub(super) struct Routed {
     pub(super) is_death: bool,
 }
 
-/// From topics to things.
+/// The topics of one subscription, with the filter that maps them to things.
 pub(super) struct Route<'a> {
     policy: &'a Policy,
     target: &'a Target,
     filter: TopicFilter,
-    /// As they are subscribed to.
+    /// The topic filters that are sent to the broker.
     topics: Vec<String>,
     is_sparkplug: bool,
 }
 
 impl<'a> Route<'a> {
-    /// The route for a target, which is that of a fleet if there is a filter.
+    /// Creates the route for a target. `filter` is set if the target belongs to a fleet.
     ///
     /// # Errors
-    /// The operator does not allow all of its topics.
+    /// Returns an error if the allow list does not cover all of the route's topics.
     pub(super) fn new(
         policy: &'a Policy,
         target: &'a Target,
         filter: Option<TopicFilter>,
-        line: &mut Line,
+        sink: &mut SubscriptionSink,
     ) -> Result<Self, Failure> {
         let topic = target.names()?.join("/");
         let filter = filter.map_or_else(|| TopicFilter::parse(&topic), Ok)?;
-        line.sparkplug = line.sparkplug.take().filter(|host| host.follows(&topic)).or_else(|| Host::new(&topic));
-        let topics = line.sparkplug.iter().flat_map(Host::topics).chain([topic]).collect();
-        let route = Self { policy, target, filter, topics, is_sparkplug: line.sparkplug.is_some() };
+        sink.sparkplug =
+            sink.sparkplug.take().filter(|host| host.has_topic(&topic)).or_else(|| SparkplugHost::new(&topic));
+        let topics = sink.sparkplug.iter().flat_map(SparkplugHost::topics).chain([topic]).collect();
+        let route = Self { policy, target, filter, topics, is_sparkplug: sink.sparkplug.is_some() };
         route.topics.iter().try_for_each(|topic| route.allow(topic))?;
         Ok(route)
     }
 
     fn allow(&self, topic: &str) -> Result<(), Failure> {
         let mut target = self.target.clone();
-        target.name_filter(&TopicFilter::parse(topic)?)?;
-        self.policy.list(&target)
+        target.set_filter(&TopicFilter::parse(topic)?)?;
+        self.policy.check_allow_list(&target)
     }
 
     fn is_one_topic(&self) -> bool {
         !self.is_sparkplug && self.filter.levels().all(|level| level.is_some())
     }
 
-    /// The name of its session. A message does not tell which filter brought it, so an old one could not be ended: other filters
-    /// get another session.
+    /// Returns the session name to use at the broker.
+    ///
+    /// A message does not identify the filter that matched it, so an outdated wildcard filter cannot be unsubscribed.
+    /// Each wildcard filter therefore gets its own session.
     pub(super) fn session(&self, name: &str) -> String {
         match self.is_one_topic() {
             true => name.to_owned(),
@@ -72,80 +75,96 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Births are larger than other messages.
+    /// Returns the maximum payload size. It is higher for Sparkplug because birth certificates are large.
     pub(super) fn payload_bytes_max(&self) -> usize {
-        if self.is_sparkplug { limits::ANSWER_BYTES_MAX } else { limits::UPLINK_BYTES_MAX }
+        if self.is_sparkplug { limits::RESPONSE_BYTES_MAX } else { limits::UPLINK_BYTES_MAX }
     }
 
-    pub(super) async fn subscribe(&self, connection: &mut Connection, line: &mut Line) -> Result<(), Failure> {
+    pub(super) async fn subscribe(
+        &self,
+        connection: &mut MqttConnection,
+        sink: &mut SubscriptionSink,
+    ) -> Result<(), Failure> {
         for topic in &self.topics {
             connection.subscribe(topic).await?;
         }
-        let asked = line.sparkplug.as_mut().map(|host| host.begin(Instant::now()));
-        self.carry_out(connection, asked.unwrap_or_default(), line).await.map(drop)
+        let rebirths = sink.sparkplug.as_mut().map(|host| host.on_connect(Instant::now()));
+        self.handle_events(connection, rebirths.unwrap_or_default(), sink).await.map(drop)
     }
 
-    /// The messages of things in one from the broker.
+    /// Converts one message from the broker into zero or more device messages.
     ///
     /// # Errors
-    /// The connection fails.
-    pub(super) async fn take(
+    /// Returns an error if the connection fails.
+    pub(super) async fn handle_message(
         &self,
-        connection: &mut Connection,
-        post: Post,
-        line: &mut Line,
-    ) -> Result<Vec<Routed>, Failure> {
-        let delivery = match (post.retain, post.dup) {
+        connection: &mut MqttConnection,
+        message: MqttMessage,
+        sink: &mut SubscriptionSink,
+    ) -> Result<Vec<RoutedMessage>, Failure> {
+        let delivery = match (message.retain, message.dup) {
             (true, _) => Delivery::Retained,
-            (false, true) => Delivery::Again,
+            (false, true) => Delivery::Redelivered,
             (false, false) => Delivery::First,
         };
-        if let Some(host) = &mut line.sparkplug {
-            let events = host.take(&post.topic, &post.payload, Instant::now());
-            let events = events.map_err(|failure| line.complain(failure)).unwrap_or_default();
-            let messages = self.carry_out(connection, events, line).await?;
-            return Ok(messages.into_iter().map(|routed| Routed { delivery, ..routed }).collect());
+        if let Some(host) = &mut sink.sparkplug {
+            let events = host.handle_message(&message.topic, &message.payload, Instant::now());
+            let events = events.map_err(|failure| sink.report_error(failure)).unwrap_or_default();
+            let messages = self.handle_events(connection, events, sink).await?;
+            return Ok(messages.into_iter().map(|routed| RoutedMessage { delivery, ..routed }).collect());
         }
-        let Some(variables) = self.filter.read(&post.topic) else {
+        let Some(variables) = self.filter.captures(&message.topic) else {
             if self.is_one_topic() {
-                // The session is older than the description, which names another topic now.
-                connection.unsubscribe(&post.topic).await?;
+                // The session still has a subscription from an earlier version of the description.
+                connection.unsubscribe(&message.topic).await?;
             }
             return Ok(Vec::new());
         };
-        Ok(vec![Routed { body: post.payload, content_type: post.content_type, delivery, variables, is_death: false }])
+        Ok(vec![RoutedMessage {
+            body: message.payload,
+            content_type: message.content_type,
+            delivery,
+            variables,
+            is_death: false,
+        }])
     }
 
-    async fn carry_out(
+    async fn handle_events(
         &self,
-        connection: &mut Connection,
-        events: Vec<Event>,
-        line: &Line,
-    ) -> Result<Vec<Routed>, Failure> {
+        connection: &mut MqttConnection,
+        events: Vec<SparkplugEvent>,
+        sink: &SubscriptionSink,
+    ) -> Result<Vec<RoutedMessage>, Failure> {
         let mut messages = Vec::new();
         for event in events {
             let (topic, routed) = match event {
-                Event::Data { topic, payload } => (topic, Routed { body: payload.into(), ..Routed::default() }),
-                Event::Death { topic } => (topic, Routed { is_death: true, ..Routed::default() }),
-                Event::Rebirth { topic, payload, is_repeated } => {
+                SparkplugEvent::Data { topic, payload } => {
+                    (topic, RoutedMessage { body: payload.into(), ..RoutedMessage::default() })
+                }
+                SparkplugEvent::Death { topic } => {
+                    (topic, RoutedMessage { is_death: true, ..RoutedMessage::default() })
+                }
+                SparkplugEvent::Rebirth { topic, payload, is_repeated } => {
                     if is_repeated {
-                        line.complain(Failure::malformed(format!(
-                            "data are dropped: no birth follows a rebirth request to {topic}; restart that edge node"
+                        sink.report_error(Failure::malformed(format!(
+                            "dropping data: no birth after a rebirth request to {topic}; restart the edge node"
                         )));
                     }
                     match self.allow(&topic) {
                         Ok(()) => {
-                            connection.announce(Post { topic, payload: payload.into(), ..Post::default() }).await?
+                            connection
+                                .publish_qos0(MqttMessage { topic, payload: payload.into(), ..MqttMessage::default() })
+                                .await?
                         }
-                        Err(failure) => line.complain(Failure::not_allowed(format!(
-                            "an edge node is not heard until its next birth, and cannot be asked for it: {}",
+                        Err(failure) => sink.report_error(Failure::not_allowed(format!(
+                            "cannot request a rebirth, so the edge node is ignored until its next birth: {}",
                             failure.reason
                         ))),
                     }
                     continue;
                 }
             };
-            messages.extend(self.filter.read(&topic).map(|variables| Routed { variables, ..routed }));
+            messages.extend(self.filter.captures(&topic).map(|variables| RoutedMessage { variables, ..routed }));
         }
         Ok(messages)
     }

@@ -1,48 +1,20 @@
-//! [`Chain`]: what the service asks a node, and tells it.
+//! Typed access to the JSON-RPC methods and contract calls that the gateway needs.
 use super::node::NodeRpc;
 use crate::{GatewayError, Operation};
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IContractDatabase, ISemantics, IThings};
+pub(crate) use pervade_rpc_types::{
+    Aggregation, ContentRange, RegisteredThing, RequestOperation, RequestStatus, ThingRequest, TrustLevel,
+};
+use pervade_rpc_types::{Capabilities, RequestPage, ThingPage};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// The code of JSON-RPC by which a node says that it has too much to do: it says nothing about what was asked.
+/// The JSON-RPC error code of an overloaded node. It does not imply that the call was invalid.
 pub(crate) const BUSY: i64 = -32_005;
-
-/// Whose word makes a result true; `IThings.Agreement`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Agreement {
-    Gateway,
-    Identical,
-    Median,
-    Device,
-    Attested,
-}
-
-impl Agreement {
-    /// Every gateway of the request fetches and signs.
-    pub(crate) fn is_of_many(self) -> bool {
-        matches!(self, Self::Identical | Self::Median)
-    }
-
-    /// The thing itself signs its result.
-    pub(crate) fn is_of_thing(self) -> bool {
-        matches!(self, Self::Device | Self::Attested)
-    }
-}
-
-/// What is done to the thing; `IThings.Operation`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum RequestOperation {
-    ReadProperty,
-    WriteProperty,
-    InvokeAction,
-}
 
 impl From<RequestOperation> for Operation {
     fn from(operation: RequestOperation) -> Self {
@@ -54,268 +26,142 @@ impl From<RequestOperation> for Operation {
     }
 }
 
-/// Where a request stands, as far as a gateway cares; `IThings.Status`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Status {
-    Pending,
-    Queued,
-    #[serde(other)]
-    Closed,
-}
-
-/// A request, as `pervade_getRequest` shows it.
+/// A log of the Things precompile.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Request {
-    pub(crate) request_id: U256,
-    pub(crate) thing: B256,
-    pub(crate) operation: RequestOperation,
-    pub(crate) affordance: String,
-    pub(crate) input: Bytes,
-    pub(crate) mapping_id: B256,
-    pub(crate) agreement: Agreement,
-    pub(crate) created: U64,
-    pub(crate) deadline: U64,
-    pub(crate) max_attempts: u8,
-    pub(crate) max_result_bytes: u32,
-    pub(crate) status: Status,
-    pub(crate) gateways: Vec<Address>,
-    /// Provider of the Contract Database that proves the answer besides.
-    pub(crate) provider: Option<B256>,
-    /// Bytes of a file that are asked for, whose blocks prove themselves.
-    pub(crate) content: Option<ContentRange>,
-}
-
-/// Bytes of a file by its content identifier.
-#[derive(Debug, Clone, Deserialize)]
-pub(crate) struct ContentRange {
-    /// Binary.
-    pub(crate) cid: Bytes,
-    pub(crate) offset: U64,
-    /// 0 for all to the end.
-    pub(crate) length: U64,
-}
-
-impl Request {
-    /// Waits for an answer.
-    pub(crate) fn is_open(&self) -> bool {
-        self.status != Status::Closed
-    }
-}
-
-/// A thing, as `pervade_getThing` shows it.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct RegisteredThing {
-    pub(crate) id: String,
-    /// The fleet that it is an instance of.
-    pub(crate) fleet: Option<B256>,
-    pub(crate) description: String,
-    pub(crate) gateways: Vec<Address>,
-    /// The least whose word counts as the thing's.
-    #[serde(default)]
-    pub(crate) voucher: Voucher,
-}
-
-/// Who vouches for what a thing says; `IThings.Voucher`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Voucher {
-    #[default]
-    None,
-    Gateway,
-    Gateways,
-    Thing,
-}
-
-impl Voucher {
-    /// Whether gateways may say what the thing did not sign.
-    pub(crate) fn is_gateways(self) -> bool {
-        matches!(self, Self::Gateway | Self::Gateways)
-    }
-}
-
-/// What a thing signs with, as `pervade_getThing` shows it.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct RegisteredKey {
-    pub(crate) generation: U64,
-    /// `IThings.KeyType`.
-    pub(crate) key_type: String,
-    pub(crate) key: Bytes,
-}
-
-/// A page of `pervade_getRequests`.
-#[derive(Debug, Deserialize)]
-struct RequestPage {
-    requests: Vec<Request>,
-    next: Option<U256>,
-}
-
-/// A page of `pervade_getThings`.
-#[derive(Debug, Deserialize)]
-struct ThingPage {
-    things: Vec<ListedThing>,
-    next: Option<U256>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ListedThing {
-    fleet: Option<B256>,
-    thing: B256,
-}
-
-/// What a node has, as `eth_capabilities` says.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Capabilities {
-    logs: Kept,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct Kept {
-    oldest_block: U64,
-}
-
-/// A log of the precompile.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Log {
+pub(crate) struct ThingsLog {
     pub(crate) topics: Vec<B256>,
     pub(crate) data: Bytes,
     pub(crate) block_number: U64,
     pub(crate) transaction_hash: B256,
 }
 
-/// The newest block.
+/// The header fields of the latest block.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Head {
+pub(crate) struct ChainHead {
     pub(crate) number: U64,
     pub(crate) timestamp: U64,
     pub(crate) base_fee_per_gas: Option<U256>,
 }
 
-/// A payload beside its thing's latest values.
+/// The result of comparing a payload with a thing's latest values on chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Compared {
-    /// It has no mapping, or that reads nothing from it.
+pub(crate) enum PayloadComparison {
+    /// The payload has no mapping, or the mapping yields no observations.
     Unreadable,
     New,
-    /// The chain has all its values since then, unix milliseconds.
+    /// The chain has had all of the payload's values since `since_ms`, in Unix milliseconds.
     Same {
         since_ms: u64,
     },
 }
 
-/// A chain, seen through one node. Cheap to clone.
+/// A client for the chain, backed by one node. It is cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Chain {
     node: Arc<dyn NodeRpc>,
-    /// Its id.
+    /// The chain ID.
     pub(crate) id: u64,
 }
 
 impl Chain {
-    /// Asks the node for the chain's id, and begins.
+    /// Creates a client and fetches the chain ID.
     ///
     /// # Errors
-    /// The node does not answer.
+    /// Returns an error if the call to the node fails.
     pub(crate) async fn open(node: Arc<dyn NodeRpc>) -> Result<Self, GatewayError> {
         let mut chain = Self { node, id: 0 };
-        chain.id = chain.ask::<U64>("eth_chainId", json!([])).await?.to();
+        chain.id = chain.rpc::<U64>("eth_chainId", json!([])).await?.to();
         Ok(chain)
     }
 
-    /// Waits until there may be news: a block, or a word of another gateway.
-    pub(crate) async fn news(&self) {
-        self.node.news().await;
+    /// Waits until the node may have a new block or a new gateway response.
+    pub(crate) async fn wait_for_activity(&self) {
+        self.node.wait_for_activity().await;
     }
 
-    async fn ask<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, GatewayError> {
-        let answer = self.node.call(method, params).await?;
-        serde_json::from_str(answer.get())
-            .map_err(|error| GatewayError::Node { method, reason: format!("unexpected answer: {error}") })
+    async fn rpc<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, GatewayError> {
+        let response = self.node.call(method, params).await?;
+        serde_json::from_str(response.get())
+            .map_err(|error| GatewayError::Node { method, reason: format!("unexpected response: {error}") })
     }
 
     pub(crate) async fn head_number(&self) -> Result<U64, GatewayError> {
-        self.ask("eth_blockNumber", json!([])).await
+        self.rpc("eth_blockNumber", json!([])).await
     }
 
-    pub(crate) async fn head(&self) -> Result<Head, GatewayError> {
-        self.ask("eth_getBlockByNumber", json!(["latest", false])).await
+    pub(crate) async fn head(&self) -> Result<ChainHead, GatewayError> {
+        self.rpc("eth_getBlockByNumber", json!(["latest", false])).await
     }
 
-    pub(crate) async fn request(&self, id: U256) -> Result<Option<Request>, GatewayError> {
-        self.ask("pervade_getRequest", json!([id])).await
+    pub(crate) async fn request(&self, id: U256) -> Result<Option<ThingRequest>, GatewayError> {
+        self.rpc("pervade_getRequest", json!([id])).await
     }
 
-    /// Open requests that name a gateway, the newest first, a page at a time.
+    /// Returns one page of the open requests that name `gateway`, newest first, and the next cursor.
     pub(crate) async fn open_requests(
         &self,
         gateway: Address,
         cursor: Option<U256>,
-    ) -> Result<(Vec<Request>, Option<U256>), GatewayError> {
+    ) -> Result<(Vec<ThingRequest>, Option<U256>), GatewayError> {
         let page: RequestPage =
-            self.ask("pervade_getRequests", json!([{ "gateway": gateway, "cursor": cursor }])).await?;
+            self.rpc("pervade_getRequests", json!([{ "gateway": gateway, "cursor": cursor }])).await?;
         Ok((page.requests, page.next))
     }
 
     pub(crate) async fn thing(&self, id: B256) -> Result<Option<RegisteredThing>, GatewayError> {
-        self.ask("pervade_getThing", json!([id])).await
+        self.rpc("pervade_getThing", json!([id])).await
     }
 
-    /// The key of a thing that is registered.
-    pub(crate) async fn key(&self, id: B256) -> Result<Option<RegisteredKey>, GatewayError> {
-        self.ask("pervade_getThing", json!([id])).await
-    }
-
-    /// Names of single things and fleets that are registered now, a page at a time.
+    /// Returns one page of the IDs of registered things and fleets, excluding instances, and the next cursor.
     pub(crate) async fn things(&self, cursor: Option<U256>) -> Result<(Vec<B256>, Option<U256>), GatewayError> {
-        let page: ThingPage = self.ask("pervade_getThings", json!([{ "cursor": cursor }])).await?;
+        let page: ThingPage = self.rpc("pervade_getThings", json!([{ "cursor": cursor }])).await?;
         Ok((
             page.things.into_iter().filter(|listed| listed.fleet.is_none()).map(|listed| listed.thing).collect(),
             page.next,
         ))
     }
 
-    /// Logs of the precompile in blocks `from` to `to` whose first topic is one of these.
-    pub(crate) async fn logs(&self, from: u64, to: u64, kinds: &[B256]) -> Result<Vec<Log>, GatewayError> {
+    /// Returns the Things logs in blocks `from` to `to` whose first topic is one of `kinds`.
+    pub(crate) async fn logs(&self, from: u64, to: u64, kinds: &[B256]) -> Result<Vec<ThingsLog>, GatewayError> {
         let filter = json!({
             "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS, "topics": [kinds],
         });
-        self.ask("eth_getLogs", json!([filter])).await
+        self.rpc("eth_getLogs", json!([filter])).await
     }
 
-    /// What gateways, or one of them, have vouched for in blocks `from` to `to`: messages of a thing, with a payload or any.
-    pub(crate) async fn vouched(
+    /// Returns the `GatewayAttested` logs of a thing in blocks `from` to `to`, optionally filtered by payload hash and
+    /// gateway.
+    pub(crate) async fn attestation_logs(
         &self,
-        (from, to): (u64, u64),
-        (thing, payload): (B256, Option<B256>),
+        from: u64,
+        to: u64,
+        thing: B256,
+        payload: Option<B256>,
         gateway: Option<Address>,
-    ) -> Result<Vec<Log>, GatewayError> {
-        // A node that began with a snapshot, or lets old blocks go, has no logs from before.
-        let first = self.ask::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block;
+    ) -> Result<Vec<ThingsLog>, GatewayError> {
+        // A node that started from a snapshot or prunes blocks has no logs before its oldest block.
+        let first = self.rpc::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block;
         let filter = json!({
             "fromBlock": U64::from(from).max(first), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
-            "topics": [IThings::Vouched::SIGNATURE_HASH, thing, payload, gateway.map(|gateway| gateway.into_word())],
+            "topics": [IThings::GatewayAttested::SIGNATURE_HASH, thing, payload, gateway.map(|gateway| gateway.into_word())],
         });
-        self.ask("eth_getLogs", json!([filter])).await
+        self.rpc("eth_getLogs", json!([filter])).await
     }
 
-    /// Answers of gateways to these requests, as messages.
-    pub(crate) async fn answers(&self, requests: &[U256]) -> Result<Vec<Bytes>, GatewayError> {
-        self.ask("pervade_getAnswers", json!([requests])).await
+    /// Returns the encoded gateway responses to the given requests.
+    pub(crate) async fn responses(&self, requests: &[U256]) -> Result<Vec<Bytes>, GatewayError> {
+        self.rpc("pervade_getResponses", json!([requests])).await
     }
 
-    /// Tells the other gateways.
-    pub(crate) async fn speak(&self, message: &Bytes) -> Result<(), GatewayError> {
-        self.ask::<Value>("pervade_submitAnswer", json!([message])).await.map(drop)
+    /// Broadcasts an encoded response to the other gateways.
+    pub(crate) async fn broadcast(&self, message: &Bytes) -> Result<(), GatewayError> {
+        self.rpc::<Value>("pervade_submitResponse", json!([message])).await.map(drop)
     }
 
-    /// Which of these messages, each a thing and a sequence, a block has. Those of unknown things: none.
+    /// Returns whether each message, identified by thing and sequence number, is on chain. The result is `false` for
+    /// unknown things.
     pub(crate) async fn are_published(&self, messages: &[(B256, u64)]) -> Result<Vec<bool>, GatewayError> {
         if messages.is_empty() {
             return Ok(Vec::new());
@@ -324,48 +170,57 @@ impl Chain {
         self.view(&IThings::arePublishedCall { things, sequences }).await
     }
 
-    /// Calls a view of Thing Communication.
+    /// Calls a view function of the Things precompile.
     pub(crate) async fn view<C: SolCall>(&self, call: &C) -> Result<C::Return, GatewayError> {
         self.call_contract(THINGS_ADDRESS, call, json!({})).await
     }
 
-    /// Which new devices a fleet takes; one that is retired takes none.
-    pub(crate) async fn admission(&self, fleet: B256) -> Result<IThings::admissionOfReturn, GatewayError> {
-        let rule = unless_reverted(self.view(&IThings::admissionOfCall { fleet }).await)?;
-        Ok(rule.unwrap_or(IThings::admissionOfReturn { places: 0, prefix: String::new() }))
+    /// Returns a fleet's enrollment rule. A retired fleet has a quota of zero.
+    pub(crate) async fn admission(&self, fleet: B256) -> Result<IThings::enrollmentQuotaOfReturn, GatewayError> {
+        let rule = unless_reverted(self.view(&IThings::enrollmentQuotaOfCall { fleet }).await)?;
+        Ok(rule.unwrap_or(IThings::enrollmentQuotaOfReturn { quota: 0, prefix: String::new() }))
     }
 
-    /// Whether a payload has other values than a thing's latest ones.
-    pub(crate) async fn compare(&self, mapping: B256, thing: B256, payload: &[u8]) -> Result<Compared, GatewayError> {
+    /// Compares the observations in a payload with the thing's latest values.
+    pub(crate) async fn compare(
+        &self,
+        mapping: B256,
+        thing: B256,
+        payload: &[u8],
+    ) -> Result<PayloadComparison, GatewayError> {
         if mapping.is_zero() {
-            return Ok(Compared::Unreadable);
+            return Ok(PayloadComparison::Unreadable);
         }
-        let said = unless_reverted(self.normalize(mapping, thing, payload).await)?.unwrap_or_default();
-        if said.is_empty() {
-            return Ok(Compared::Unreadable);
+        let observations = unless_reverted(self.normalize(mapping, thing, payload).await)?.unwrap_or_default();
+        if observations.is_empty() {
+            return Ok(PayloadComparison::Unreadable);
         }
         let call = ISemantics::mappingOfCall { mappingId: mapping };
         let model = self.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await?.model;
-        // The newest of each property, and of those the first, as the chain keeps it.
-        let mut said: Vec<_> = said.into_iter().rev().collect();
-        said.sort_by_key(|one| one.timeMs);
-        let newest: BTreeMap<_, _> = said.into_iter().map(|one| ((one.subject, one.property), one)).collect();
+        // Like the chain, keep the newest observation of each property and prefer the first on a tie.
+        let mut observations: Vec<_> = observations.into_iter().rev().collect();
+        observations.sort_by_key(|observation| observation.timeMs);
+        let newest: BTreeMap<_, _> = observations
+            .into_iter()
+            .map(|observation| ((observation.subject, observation.property), observation))
+            .collect();
         let mut since_ms = u64::MAX;
-        for ((subject, property), one) in newest {
+        for ((subject, property), observation) in newest {
             let call = ISemantics::latestCall { source: thing, subject, model, property };
             match unless_reverted(self.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await)? {
                 Some(latest)
-                    if (latest.number, &latest.data) == (one.number, &one.data) && latest.timeMs >= one.timeMs =>
+                    if (latest.number, &latest.data) == (observation.number, &observation.data)
+                        && latest.timeMs >= observation.timeMs =>
                 {
                     since_ms = since_ms.min(latest.timeMs);
                 }
-                _ => return Ok(Compared::New),
+                _ => return Ok(PayloadComparison::New),
             }
         }
-        Ok(Compared::Same { since_ms })
+        Ok(PayloadComparison::Same { since_ms })
     }
 
-    /// Reads a payload through a mapping, as the chain itself does, but as of [`READ_AT_SECONDS`].
+    /// Decodes a payload with an on-chain mapping, using [`READ_AT_SECONDS`] as the block time.
     pub(crate) async fn normalize(
         &self,
         mapping: B256,
@@ -377,50 +232,50 @@ impl Chain {
         self.call_contract(SEMANTICS_ADDRESS, &call, json!({ "time": U64::from(READ_AT_SECONDS) })).await
     }
 
-    /// A provider of the Contract Database.
+    /// Returns a data provider from the Contract Database.
     pub(crate) async fn provider(&self, provider: B256) -> Result<IContractDatabase::providerOfReturn, GatewayError> {
         let call = IContractDatabase::providerOfCall { provider };
         self.call_contract(CONTRACT_DATABASE_ADDRESS, &call, json!({})).await
     }
 
     async fn call_contract<C: SolCall>(&self, to: Address, call: &C, block: Value) -> Result<C::Return, GatewayError> {
-        let question = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest", {}, block]);
-        let answer: Bytes = self.ask("eth_call", question).await?;
-        C::abi_decode_returns(&answer)
+        let params = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest", {}, block]);
+        let response: Bytes = self.rpc("eth_call", params).await?;
+        C::abi_decode_returns(&response)
             .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })
     }
 
     pub(crate) async fn estimate_gas(&self, from: Address, to: Address, data: &Bytes) -> Result<u64, GatewayError> {
         let call = json!({ "from": from, "to": to, "data": data });
-        Ok(self.ask::<U64>("eth_estimateGas", json!([call])).await?.to())
+        Ok(self.rpc::<U64>("eth_estimateGas", json!([call])).await?.to())
     }
 
-    /// Next nonce of an account after a block.
+    /// Returns the account's next nonce as of the given block.
     pub(crate) async fn nonce_at(&self, account: Address, number: U64) -> Result<u64, GatewayError> {
-        Ok(self.ask::<U64>("eth_getTransactionCount", json!([account, number])).await?.to())
+        Ok(self.rpc::<U64>("eth_getTransactionCount", json!([account, number])).await?.to())
     }
 
-    /// Next nonce of an account after what waits in the node's pool.
+    /// Returns the account's next nonce, including transactions in the node's pool.
     pub(crate) async fn nonce_pending(&self, account: Address) -> Result<u64, GatewayError> {
-        Ok(self.ask::<U64>("eth_getTransactionCount", json!([account, "pending"])).await?.to())
+        Ok(self.rpc::<U64>("eth_getTransactionCount", json!([account, "pending"])).await?.to())
     }
 
     pub(crate) async fn tip(&self) -> Result<u128, GatewayError> {
-        Ok(self.ask::<U256>("eth_maxPriorityFeePerGas", json!([])).await?.saturating_to())
+        Ok(self.rpc::<U256>("eth_maxPriorityFeePerGas", json!([])).await?.saturating_to())
     }
 
     pub(crate) async fn balance(&self, account: Address) -> Result<U256, GatewayError> {
-        self.ask("eth_getBalance", json!([account, "latest"])).await
+        self.rpc("eth_getBalance", json!([account, "latest"])).await
     }
 
     pub(crate) async fn send(&self, transaction: &Bytes) -> Result<B256, GatewayError> {
-        self.ask("eth_sendRawTransaction", json!([transaction])).await
+        self.rpc("eth_sendRawTransaction", json!([transaction])).await
     }
 }
 
-fn unless_reverted<T>(answer: Result<T, GatewayError>) -> Result<Option<T>, GatewayError> {
-    match answer {
-        Err(GatewayError::Refused { code, .. }) if code != BUSY => Ok(None),
-        answer => answer.map(Some),
+fn unless_reverted<T>(response: Result<T, GatewayError>) -> Result<Option<T>, GatewayError> {
+    match response {
+        Err(GatewayError::Rpc { code, .. }) if code != BUSY => Ok(None),
+        response => response.map(Some),
     }
 }

@@ -1,54 +1,56 @@
-//! The chain's time between its blocks, by which gateways say when they were answered.
+//! An estimate of the chain's time between blocks, which gateways use to timestamp responses.
 use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Unix time as the newest block has it, and what has passed since; until the first new block as the host has it, if that is later: the last
-/// block of a quiet chain may be of yesterday. Milliseconds do not go back: blocks of the same second have the same time, and of two answers
-/// the chain keeps the later one.
+/// A clock that adds the elapsed local time to the timestamp of the latest block.
+///
+/// Until the first new block arrives, the host's clock is used if it is later, because the last block of an idle chain
+/// may be old. Millisecond readings are monotonic: several blocks can share a timestamp, and the chain keeps the later
+/// of two responses.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChainClock {
-    /// Time of the newest block, Unix seconds.
+    /// The timestamp of the latest block in Unix seconds.
     timestamp: u64,
-    /// When the first block of that time was seen.
+    /// The instant at which the first block with that timestamp was seen.
     seen: Instant,
-    told_ms: u64,
+    last_reading_ms: u64,
 }
 
 impl ChainClock {
-    /// A clock that begins with the newest block's time or the host's, Unix seconds.
+    /// Creates a clock that starts at the later of the block time and the host time, both in Unix seconds.
     pub(super) fn new(block: u64, host: u64, now: Instant) -> Self {
-        Self { timestamp: block.max(host), seen: now, told_ms: 0 }
+        Self { timestamp: block.max(host), seen: now, last_reading_ms: 0 }
     }
 
-    /// A newer block was seen; `true` if the clock was far ahead of it, and is set back.
+    /// Updates the clock with a new block. Returns `true` if the clock was far ahead and has been set back.
     pub(super) fn see(&mut self, timestamp: u64, now: Instant) -> bool {
         if timestamp == self.timestamp {
             return false;
         }
-        // The chain takes nothing that is further in the future. Only a host's clock that runs ahead comes to more.
+        // The chain rejects later timestamps. The clock only gets this far ahead if the host's clock is fast.
         let latest_ms = timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX);
         let was_ahead = self.seconds(now).saturating_mul(1_000) > latest_ms;
-        if self.told_ms > latest_ms {
-            self.told_ms = 0;
+        if self.last_reading_ms > latest_ms {
+            self.last_reading_ms = 0;
         }
         (self.timestamp, self.seen) = (timestamp, now);
         was_ahead
     }
 
-    /// Unix seconds.
+    /// Returns the time in Unix seconds.
     pub(super) fn seconds(&self, now: Instant) -> u64 {
         self.timestamp.saturating_add(now.saturating_duration_since(self.seen).as_secs())
     }
 
-    /// Unix milliseconds, never fewer than before.
+    /// Returns the time in Unix milliseconds, which is never less than the previous reading.
     pub(super) fn milliseconds(&mut self, now: Instant) -> u64 {
-        let passed = u64::try_from(now.saturating_duration_since(self.seen).as_millis()).unwrap_or(u64::MAX);
-        self.told_ms = self.told_ms.max(self.timestamp.saturating_mul(1_000).saturating_add(passed));
-        self.told_ms
+        let elapsed = u64::try_from(now.saturating_duration_since(self.seen).as_millis()).unwrap_or(u64::MAX);
+        self.last_reading_ms = self.last_reading_ms.max(self.timestamp.saturating_mul(1_000).saturating_add(elapsed));
+        self.last_reading_ms
     }
 }
 
-/// The host's clock, Unix seconds.
+/// Returns the host's time in Unix seconds.
 pub(super) fn host_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
@@ -59,7 +61,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn time_goes_on_over_blocks_of_one_second() {
+    fn advances_across_blocks_with_same_timestamp() {
         let start = Instant::now();
         let at = |ms: u64| start + Duration::from_millis(ms);
         let mut clock = ChainClock::new(100, 0, start);
@@ -71,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_quiet_chain_it_begins_with_the_hosts_time() {
+    fn starts_at_host_time_on_idle_chain() {
         let start = Instant::now();
         let mut clock = ChainClock::new(100, 5_000, start);
         assert_eq!((clock.seconds(start), clock.milliseconds(start)), (5_000, 5_000_000));
@@ -80,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_runs_ahead_is_forgotten_with_the_first_new_block() {
+    fn first_new_block_corrects_fast_host_clock() {
         let start = Instant::now();
         let mut clock = ChainClock::new(100, 5_000, start);
         assert_eq!(clock.milliseconds(start), 5_000_000);
@@ -90,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_came_late_does_not_set_it_back() {
+    fn late_block_does_not_move_clock_backward() {
         let start = Instant::now();
         let at = |ms: u64| start + Duration::from_millis(ms);
         let mut clock = ChainClock::new(100, 0, start);

@@ -1,10 +1,11 @@
-//! What a thing sends when it speaks by itself: `IThings.Message`, as JSON or as the ABI writes it.
+//! Parses signed device messages: an `IThings.Message` in JSON or ABI encoding.
 //!
 //! ```json
 //! {"sequence": 7, "observedAtMs": 1760000000000, "payload": "0x…", "signature": "0x…",
 //!  "thing": "0x…", "mappingId": "0x…"}
 //! ```
-//! `thing` may be left out where the topic is the thing's own, `mappingId` where there is none.
+//!
+//! `thing` defaults to the thing that the topic belongs to, and `mappingId` defaults to zero.
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
@@ -13,7 +14,7 @@ use serde::Deserialize;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Json {
+struct JsonMessage {
     thing: Option<B256>,
     sequence: u64,
     observed_at_ms: u64,
@@ -22,15 +23,15 @@ struct Json {
     signature: Bytes,
 }
 
-/// Reads a message that came for a thing.
+/// Parses a signed message that arrived on a subscription of `default_thing`.
 ///
 /// # Errors
-/// What is wrong with it, for the operator: the chain would never take it.
-pub(crate) fn read(body: &[u8], of: B256) -> Result<IThings::Message, String> {
+/// Returns a description for the operator if the chain would never accept the message.
+pub(crate) fn read(body: &[u8], default_thing: B256) -> Result<IThings::Message, String> {
     let message = if body.trim_ascii_start().starts_with(b"{") {
-        let json: Json = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+        let json: JsonMessage = serde_json::from_slice(body).map_err(|error| error.to_string())?;
         IThings::Message {
-            thing: json.thing.unwrap_or(of),
+            thing: json.thing.unwrap_or(default_thing),
             sequence: json.sequence,
             observedAtMs: json.observed_at_ms,
             mappingId: json.mapping_id.unwrap_or_default(),
@@ -38,14 +39,16 @@ pub(crate) fn read(body: &[u8], of: B256) -> Result<IThings::Message, String> {
             signature: json.signature,
         }
     } else {
-        IThings::Message::abi_decode(body).map_err(|_| "neither JSON nor an encoded message".to_owned())?
+        IThings::Message::abi_decode(body).map_err(|_| "not a JSON or ABI-encoded message".to_owned())?
     };
-    // Whoever can write to a topic could else have this gateway vouch for any other thing.
+    // Without this check, anyone who can publish to a topic could make the gateway attest messages for any other thing.
     if message.signature.is_empty() {
         return Err("the signature is empty".to_owned());
     }
     if message.payload.len() > PAYLOAD_BYTES_MAX || message.signature.len() > SIGNATURE_BYTES_MAX {
-        return Err(format!("the payload may have {PAYLOAD_BYTES_MAX} bytes, the signature {SIGNATURE_BYTES_MAX}"));
+        return Err(format!(
+            "payload exceeds {PAYLOAD_BYTES_MAX} bytes or signature exceeds {SIGNATURE_BYTES_MAX} bytes"
+        ));
     }
     Ok(message)
 }
@@ -57,7 +60,7 @@ mod tests {
     const THING: B256 = B256::repeat_byte(1);
 
     #[test]
-    fn json_and_encoded_messages_are_the_same() {
+    fn parses_json_and_abi_encodings_alike() {
         let json = br#" {"sequence": 7, "observedAtMs": 9, "payload": "0x2a", "signature": "0x0102"}"#;
         let read_json = read(json, THING).unwrap();
         assert_eq!((read_json.thing, read_json.sequence, read_json.mappingId), (THING, 7, B256::ZERO));
@@ -65,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_may_name_its_thing_and_mapping() {
+    fn message_may_specify_thing_and_mapping() {
         let other = B256::repeat_byte(2);
         let json = format!(
             r#"{{"thing": "{other}", "mappingId": "{other}", "sequence": 0, "observedAtMs": 0, "payload": "0x", "signature": "0x01"}}"#
@@ -75,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_chain_would_never_take_is_refused() {
+    fn rejects_malformed_unsigned_and_oversized_messages() {
         let unsigned = r#"{"sequence": 7, "observedAtMs": 9, "payload": "0x2a", "signature": "0x"}"#;
         for body in ["", "{}", "21.5", r#"{"sequence": -1}"#, unsigned] {
             assert!(read(body.as_bytes(), THING).is_err(), "{body}");

@@ -1,37 +1,38 @@
-//! [`Funds`]: tells the operator when the gateway's account cannot pay, before requests expire for it.
-use super::{limits::SAY_AGAIN, status::StatusBoard};
+//! Warns the operator when the gateway's account has insufficient funds, before requests start to expire.
+use super::{limits::FUNDS_LOG_INTERVAL, status::StatusBoard};
 use std::time::Instant;
 
-/// Whether the account can pay for what the gateway has to say.
+/// A monitor that reports when the gateway's account cannot pay for transactions.
 #[derive(Debug, Default)]
-pub(crate) struct Funds {
-    /// When its lack was last logged.
-    said: Option<Instant>,
+pub(crate) struct FundsMonitor {
+    /// The time at which insufficient funds were last logged.
+    last_logged: Option<Instant>,
 }
 
-impl Funds {
-    /// Whether a node refused a transaction for its sender's lack of money.
-    pub(crate) fn are_missing(refusal: &str) -> bool {
-        refusal.contains("insufficient funds")
+impl FundsMonitor {
+    /// Returns whether an error message from the node indicates insufficient funds.
+    pub(crate) fn is_insufficient(error: &str) -> bool {
+        error.contains("insufficient funds")
     }
 
-    /// A transaction could not be paid. Shown at once, logged once in a while; `true` if it was logged.
-    pub(crate) fn lack(&mut self, refusal: &str, board: &StatusBoard, now: Instant) -> bool {
+    /// Records that a transaction could not be paid for. The status is updated immediately, but logging is
+    /// rate-limited. Returns whether the problem was logged.
+    pub(crate) fn record_shortage(&mut self, error: &str, board: &StatusBoard, now: Instant) -> bool {
         let account = board.get().account;
         board.update(|status| {
             status.unfunded = true;
-            status.problem = format!("send money to {account}, which pays for reports and messages: {refusal}");
+            status.problem = format!("send funds to {account}, which pays for reports and messages: {error}");
         });
-        let is_due = self.said.is_none_or(|last| now.saturating_duration_since(last) >= SAY_AGAIN);
+        let is_due = self.last_logged.is_none_or(|last| now.saturating_duration_since(last) >= FUNDS_LOG_INTERVAL);
         if is_due {
-            self.said = Some(now);
-            tracing::error!(%account, reason = refusal, "the gateway's account cannot pay for its reports: send it money");
+            self.last_logged = Some(now);
+            tracing::error!(%account, reason = error, "gateway account has insufficient funds");
         }
         is_due
     }
 
-    /// A transaction was paid.
-    pub(crate) fn suffice(&self, board: &StatusBoard) {
+    /// Clears the warning after a transaction was accepted.
+    pub(crate) fn clear_shortage(&self, board: &StatusBoard) {
         board.update(|status| {
             status.unfunded = false;
             status.problem.clear();
@@ -45,15 +46,17 @@ mod tests {
     use alloy_primitives::Address;
     use std::time::Duration;
 
-    const REFUSAL: &str = "insufficient funds for gas * price + value: balance 0, tx cost 147000, overshot 147000";
+    const ERROR: &str = "insufficient funds for gas * price + value: balance 0, tx cost 147000, overshot 147000";
 
     #[test]
-    fn a_lack_is_shown_with_account_and_sum_until_something_was_paid() {
-        let (board, mut funds) = (StatusBoard::default(), Funds::default());
+    fn status_shows_account_and_cost_until_payment_succeeds() {
+        let (board, mut funds) = (StatusBoard::default(), FundsMonitor::default());
         let account = Address::repeat_byte(7);
         board.update(|status| status.account = account);
-        assert!(Funds::are_missing(REFUSAL) && !Funds::are_missing("execution reverted: WrongStatus"));
-        funds.lack(REFUSAL, &board, Instant::now());
+        assert!(
+            FundsMonitor::is_insufficient(ERROR) && !FundsMonitor::is_insufficient("execution reverted: WrongStatus")
+        );
+        funds.record_shortage(ERROR, &board, Instant::now());
         let status = board.get();
         assert!(status.unfunded);
         assert!(
@@ -61,17 +64,20 @@ mod tests {
             "{}",
             status.problem
         );
-        funds.suffice(&board);
+        funds.clear_shortage(&board);
         assert!(!board.get().unfunded && board.get().problem.is_empty());
     }
 
     #[test]
-    fn a_lack_is_logged_once_in_a_while_however_often_it_shows() {
-        let (board, mut funds, start) = (StatusBoard::default(), Funds::default(), Instant::now());
-        assert!(funds.lack(REFUSAL, &board, start));
-        assert!(!funds.lack(REFUSAL, &board, start + SAY_AGAIN - Duration::from_millis(1)));
-        funds.suffice(&board);
-        assert!(!funds.lack(REFUSAL, &board, start + SAY_AGAIN - Duration::from_millis(1)), "it comes and goes");
-        assert!(funds.lack(REFUSAL, &board, start + SAY_AGAIN));
+    fn rate_limits_insufficient_funds_log() {
+        let (board, mut funds, start) = (StatusBoard::default(), FundsMonitor::default(), Instant::now());
+        assert!(funds.record_shortage(ERROR, &board, start));
+        assert!(!funds.record_shortage(ERROR, &board, start + FUNDS_LOG_INTERVAL - Duration::from_millis(1)));
+        funds.clear_shortage(&board);
+        assert!(
+            !funds.record_shortage(ERROR, &board, start + FUNDS_LOG_INTERVAL - Duration::from_millis(1)),
+            "an intermittent shortage is not logged again"
+        );
+        assert!(funds.record_shortage(ERROR, &board, start + FUNDS_LOG_INTERVAL));
     }
 }

@@ -1,28 +1,30 @@
-//! [`Keys`]: finds messages that their things did not sign, as the chain does. Each would cost gas, and the place of a good one.
+//! A cache of device keys for verifying signatures as the chain does. A forged message would otherwise cost gas and
+//! displace a valid one.
 use super::{
-    chain::{Chain, RegisteredKey},
-    limits::{KEYS_AT_ONCE, KEYS_MAX},
+    chain::{Chain, RegisteredThing},
+    limits::{KEY_LOOKUPS_MAX, KEYS_MAX},
 };
 use alloy_primitives::{B256, keccak256};
 use futures_util::future::join_all;
+use pervade_attestation::{CountingMeter, KeyType, PublicKey};
 use pervade_contracts::{DeviceMessage, IThings, digest};
-use pervade_evidence::{KeyType, PublicKey, Tally};
+use pervade_rpc_types::KeyType as RegisteredKeyType;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a thing signs with.
-struct Signer {
+/// The registered key of a thing and the generation that it signs for.
+struct DeviceKey {
     generation: u64,
     key: PublicKey,
 }
 
-impl Signer {
-    /// `None`: the thing has no key.
-    fn new(registered: &RegisteredKey) -> Option<Self> {
-        let kind = match registered.key_type.as_str() {
-            "secp256k1" => KeyType::Secp256k1,
-            "p256" => KeyType::P256,
-            "ed25519" => KeyType::Ed25519,
-            _ => return None,
+impl DeviceKey {
+    /// Returns `None` if the thing has no key.
+    fn new(registered: &RegisteredThing) -> Option<Self> {
+        let kind = match registered.key_type {
+            RegisteredKeyType::Secp256k1 => KeyType::Secp256k1,
+            RegisteredKeyType::P256 => KeyType::P256,
+            RegisteredKeyType::Ed25519 => KeyType::Ed25519,
+            RegisteredKeyType::None => return None,
         };
         let key = PublicKey::from_raw(kind, &registered.key).ok()?;
         Some(Self { generation: registered.generation.to(), key })
@@ -30,56 +32,56 @@ impl Signer {
 
     fn has_signed(&self, message: &IThings::Message, chain_id: u64) -> bool {
         let signed = DeviceMessage::of(message, self.generation, keccak256(&message.payload));
-        self.key.verify_device(&digest(&signed, chain_id).0, &message.signature, &mut Tally::default()).is_ok()
+        self.key.verify_device(&digest(&signed, chain_id).0, &message.signature, &mut CountingMeter::default()).is_ok()
     }
 }
 
-/// Keys of things, as the newest block that was looked at has them, or a newer one.
+/// The keys of things, as of the last processed block or later.
 #[derive(Default)]
-pub(super) struct Keys {
-    /// `None`: the thing has no key, or there is no such thing.
-    known: BTreeMap<B256, Option<Signer>>,
+pub(super) struct KeyCache {
+    /// The cached keys. `None` means that the thing has no key or does not exist.
+    known: BTreeMap<B256, Option<DeviceKey>>,
 }
 
-impl Keys {
-    /// These things have changed.
+impl KeyCache {
+    /// Invalidates the entries of things that have changed.
     pub(super) fn forget(&mut self, things: &BTreeSet<B256>) {
         self.known.retain(|thing, _| !things.contains(thing));
     }
 
-    /// Whether it is known which key a thing has, if any.
+    /// Returns whether the cache has an entry for a thing.
     pub(super) fn has(&self, thing: B256) -> bool {
         self.known.contains_key(&thing)
     }
 
-    /// Whether a message is signed with the known key of its thing.
-    pub(super) fn fit(&self, message: &IThings::Message, chain_id: u64) -> bool {
+    /// Returns whether a message is signed with the cached key of its thing.
+    pub(super) fn verify(&self, message: &IThings::Message, chain_id: u64) -> bool {
         let signer = self.known.get(&message.thing).and_then(Option::as_ref);
         signer.is_some_and(|signer| signer.has_signed(message, chain_id))
     }
 
-    /// Reads the keys of some things, many at once. Gives those back whose keys the node does not tell.
+    /// Loads the keys of `things` concurrently. Returns the things whose lookup failed.
     pub(super) async fn read(&mut self, chain: &Chain, things: BTreeSet<B256>) -> BTreeSet<B256> {
         if self.known.len().saturating_add(things.len()) > KEYS_MAX {
-            // Those that are needed are read again.
+            // Keys that are still needed are reloaded on demand.
             self.known.clear();
         }
-        let mut untold = BTreeSet::new();
+        let mut failed = BTreeSet::new();
         let things: Vec<B256> = things.into_iter().collect();
-        for some in things.chunks(KEYS_AT_ONCE) {
-            let questions = some.iter().map(|thing| async move { (*thing, chain.key(*thing).await) });
-            for (thing, answer) in join_all(questions).await {
-                match answer {
+        for chunk in things.chunks(KEY_LOOKUPS_MAX) {
+            let lookups = chunk.iter().map(|thing| async move { (*thing, chain.thing(*thing).await) });
+            for (thing, response) in join_all(lookups).await {
+                match response {
                     Ok(registered) => {
-                        self.known.insert(thing, registered.as_ref().and_then(Signer::new));
+                        self.known.insert(thing, registered.as_ref().and_then(DeviceKey::new));
                     }
                     Err(error) => {
-                        tracing::debug!(%thing, %error, "the key of a thing cannot be read");
-                        untold.insert(thing);
+                        tracing::debug!(%thing, %error, "failed to load device key");
+                        failed.insert(thing);
                     }
                 }
             }
         }
-        untold
+        failed
     }
 }

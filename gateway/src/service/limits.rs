@@ -1,134 +1,145 @@
-//! Every limit of the gateway's service, with its reason. Times are of this process unless the name says otherwise.
+//! The limits of the gateway service. Durations are local time unless stated otherwise.
 use std::time::Duration;
 
-/// Requests that a gateway works on at a time; the rest waits on the chain, which is the mailbox.
+/// The maximum number of requests in progress. Further requests wait on chain.
 pub const JOBS_MAX: usize = 8_192;
-/// Attempts under way at a time: each may hold a socket for ten seconds.
+/// The maximum number of concurrent attempts. Each may hold a socket for ten seconds.
 pub const ATTEMPTS_RUNNING_MAX: usize = 256;
-/// The same of those that are not their request's first: things that are silent do not keep others waiting.
-pub const ATTEMPTS_AGAIN_MAX: usize = ATTEMPTS_RUNNING_MAX / 2;
-/// Requests that have made room for others and whose last attempt is remembered: 40 bytes each.
-pub const SET_ASIDE_MAX: usize = 65_536;
-/// Between two looks at a page of open requests, while there are more than jobs.
-pub const LIST_AGAIN: Duration = Duration::from_secs(1);
-/// Transactions of the gateway that are in no block yet.
+/// The maximum number of concurrent retries, so that unresponsive devices cannot starve new requests.
+pub const RETRIES_RUNNING_MAX: usize = ATTEMPTS_RUNNING_MAX / 2;
+/// The maximum number of evicted requests whose last attempt is remembered, at 40 bytes each.
+pub const EVICTED_JOBS_MAX: usize = 65_536;
+/// The interval between fetching pages of open requests while the job table is full.
+pub const LIST_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of pending transactions.
 pub const IN_FLIGHT_MAX: usize = 64;
-/// The same of those for requests: however many requests end, messages of things get on.
+/// The maximum number of pending transactions for requests. The remainder is reserved for device messages.
 pub const IN_FLIGHT_REQUESTS_MAX: usize = 56;
-/// The first window of block time in which one gateway may act: an attempt's ten seconds, and five to begin.
+/// The length of the first attempt window in block time: ten seconds for the attempt and five to start it.
 pub const WINDOW_SECONDS: u64 = 15;
-/// Windows double up to this: a thing that is offline for weeks is asked once an hour.
+/// The maximum length of a window. Windows double up to this, so a device that stays offline is retried hourly.
 pub const WINDOW_SECONDS_MAX: u64 = 3_600;
-/// Part of a window that its start is put off by at most, by the request's id: things that come back are not asked by all
-/// that waits for them at once. One part in so many.
+/// The divisor that limits a window's jitter to a fraction of its length. The jitter is derived from the request ID and
+/// spreads out the retries to a device that comes back online.
 pub const WINDOW_JITTER_PARTS: u64 = 4;
-/// What must be left of a window for its gateway to begin an attempt in it: else another gateway's begins meanwhile.
+/// The time that must remain in a window to start an attempt, so that it does not overlap with the next gateway's.
 pub const WINDOW_SECONDS_LEFT_MIN: u64 = 10;
-/// Silence after which the next gateway in rotation sends a report.
+/// The delay after which the next gateway in the rotation takes over.
 pub const TAKEOVER: Duration = Duration::from_secs(4);
-/// A report that settled nothing is sent again after this.
-pub const REPORT_AGAIN: Duration = Duration::from_secs(12);
-/// A gateway says its word again while its request is open: whoever started late has not heard it.
-pub const SPEAK_AGAIN: Duration = Duration::from_secs(2);
-/// Longest wait for news from the node: then time itself is the news.
+/// The interval at which a report is resent while its request remains open.
+pub const REPORT_RETRY_INTERVAL: Duration = Duration::from_secs(12);
+/// The interval at which a response is rebroadcast while its request is open, for gateways that started late.
+pub const REBROADCAST_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest wait for an event before the service checks its timers.
 pub const IDLE: Duration = Duration::from_millis(250);
-/// How often a node that is asked over HTTP is asked for its head.
+/// The interval at which a node is polled for new blocks over HTTP.
 pub const POLL: Duration = Duration::from_millis(100);
-/// The same while transactions are in no block yet: what they free is taken up at once.
+/// The polling interval while transactions are pending, so that freed capacity is reused promptly.
 pub const BUSY_POLL: Duration = Duration::from_millis(5);
-/// Shortest time between two looks at all jobs.
-pub const LOOK_PERIOD: Duration = Duration::from_millis(1);
-/// Wait before a node that does not answer is asked again.
+/// The minimum interval between two iterations of the service loop.
+pub const LOOP_INTERVAL_MIN: Duration = Duration::from_millis(1);
+/// The delay before retrying after a node error.
 pub const NODE_RETRY: Duration = Duration::from_secs(1);
-/// Longest answer of a node over HTTP, bytes: a page of requests with inputs of 8 KiB as hex.
-pub const NODE_ANSWER_BYTES_MAX: u32 = 64 << 20;
-/// Longest wait for an answer of a node over HTTP.
-pub const NODE_ANSWER_TIME: Duration = Duration::from_secs(10);
-/// Blocks whose logs are read at once; a gateway that is further behind lists what is open instead.
+/// The timeout of a JSON-RPC call over HTTP.
+pub const NODE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of blocks whose logs are read at once. A gateway that is further behind lists the open requests
+/// instead.
 pub const LOG_BLOCKS_MAX: u64 = 1_000;
-/// Blocks that are looked through for what gateways have vouched for.
-pub const VOUCHED_BLOCKS_MAX: u64 = 100_000;
-/// A transaction in no block is given to the node again after this.
-pub const SEND_AGAIN: Duration = Duration::from_secs(5);
-/// A transaction in no block is replaced by a dearer one after this.
+/// The maximum number of blocks that are searched for earlier gateway attestations.
+pub const ATTESTATION_SEARCH_BLOCKS_MAX: u64 = 100_000;
+/// The delay after which a pending transaction is resubmitted.
+pub const RESUBMIT_AFTER: Duration = Duration::from_secs(5);
+/// The delay after which a pending transaction is replaced with a higher fee.
 pub const REPLACE_AFTER: Duration = Duration::from_secs(30);
-/// Messages of things that are held until a block has them.
+/// The maximum number of device messages that are held until they are on chain.
 pub const MAILBOX_MAX: usize = 32_768;
-/// Other messages that are held under the number of one: all but one are forgeries. What does not fit is delivered again.
-pub const RIVALS_MAX: usize = 8;
-/// Things whose keys are remembered: some 250 bytes each.
+/// The maximum number of conflicting messages that are held for one sequence number. At most one of them is genuine.
+/// Further ones are left to the broker to redeliver.
+pub const CONFLICTS_MAX: usize = 8;
+/// The maximum number of cached device keys, at about 250 bytes each.
 pub const KEYS_MAX: usize = 16_384;
-/// Keys that are read at one look: a fleet of thousands of things may begin to speak at once.
+/// The maximum number of keys loaded per iteration. Thousands of devices may start publishing at once.
 pub const KEYS_READ_MAX: usize = 1_024;
-/// Of these so many at once.
-pub const KEYS_AT_ONCE: usize = 64;
-/// So long signatures are checked at one look.
+/// The maximum number of concurrent key lookups.
+pub const KEY_LOOKUPS_MAX: usize = 64;
+/// The time budget for verifying signatures in one iteration.
 pub const CHECK_TIME: Duration = Duration::from_millis(200);
-/// Messages that no known key fits, until a later block shows that they are forged. Others are left to the chain.
-pub const UNPROVEN_MAX: usize = 4_096;
-/// They are left to the chain after this, too, where no block comes: a broker delivers no more while it waits for many. Twice the time between
-/// empty blocks, as it mostly is.
-pub const UNPROVEN_TIME: Duration = Duration::from_secs(20);
-/// So much the gateway's clock may be behind that of a validator.
-pub const CLOCKS_APART_MAX: Duration = Duration::from_secs(2);
-/// Messages that have arrived and are not read yet, of all subscriptions; and those that are read at one look.
-pub const ARRIVED_MAX: usize = 1_024;
-/// Encoded messages of one transaction, bytes: with its head it stays below the 128 KiB that pools take.
+/// The maximum number of messages with an unverified signature that wait for a later block. Further ones are submitted
+/// for the chain to verify.
+pub const UNVERIFIED_MAX: usize = 4_096;
+/// The time after which an unverified message is submitted anyway if no block arrives, because a broker stops
+/// delivering when too many messages are unacknowledged. This is twice the usual interval between empty blocks.
+pub const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum amount by which the gateway's clock may lag behind a validator's.
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
+/// The capacity of the channel for incoming messages of all subscriptions, and the maximum processed per iteration.
+pub const INCOMING_MAX: usize = 1_024;
+/// The maximum size of the encoded messages in one transaction, which keeps it below the pool limit of 128 KiB.
 pub const BATCH_BYTES_MAX: usize = 96 * 1024;
-/// While transactions wait for a block, messages wait so long for others to fill their batch: a small one costs the node several times as
-/// much for each.
+/// The time for which messages wait for their batch to fill while transactions are pending. A small batch costs the
+/// node several times as much per message.
 pub const LINGER: Duration = Duration::from_millis(75);
-/// So long messages are published before requests have their turn: after an absence each message is looked for on the chain.
+/// The time budget for publishing messages in one iteration. After an outage, every message needs a duplicate check,
+/// which must not starve requests.
 pub const PUBLISH_TIME: Duration = Duration::from_secs(1);
-/// A message from the future is sent again after this, and then after twice as long each time: every try costs gas.
-pub const TOO_EARLY_AGAIN: Duration = Duration::from_secs(5);
-/// A message may be so far in the future and is held until its time has come. What is further ahead has a wrong clock.
+/// The initial delay before resending a message with a future timestamp. It doubles each time because every retry costs
+/// gas.
+pub const FUTURE_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The maximum time by which a message may be ahead and still be held until it is due. Beyond that, the device's clock
+/// is assumed to be wrong.
 pub const FUTURE_MAX: Duration = Duration::from_secs(10 * 60);
-/// A message that the node refuses by itself, as one that takes more gas than a transaction may have, is tried again after this.
-pub const REFUSED_AGAIN: Duration = Duration::from_secs(5 * 60);
-/// After so many tries it is given up: until then what refuses it, as a trigger that it wakes, may have changed.
-pub const REFUSED_TRIES: u32 = 4;
-/// Messages that come so soon after the start may be such that an earlier process or another gateway has published already.
-pub const DOUBTFUL_AFTER_START: Duration = Duration::from_secs(60);
-/// The same after the last failure of a link to a broker: a minute until it is tried again, and one for what has waited there.
-pub const DOUBTFUL_AFTER_FAILURE: Duration = Duration::from_secs(2 * 60);
-/// Blocks within which what a block has is acknowledged to the broker: what comes again later than that is another message. Some seconds
-/// where blocks come fast.
+/// The delay before retrying a message that the node rejects on its own, for example because it exceeds the transaction
+/// gas limit.
+pub const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
+/// The number of rejections after which a message is dropped. Retries can help because the cause, such as an expensive
+/// trigger, may go away.
+pub const REJECTIONS_MAX: u32 = 4;
+/// The period after startup in which messages are checked for having been published by an earlier process or another
+/// gateway.
+pub const DEDUP_AFTER_START: Duration = Duration::from_secs(60);
+/// The period after a broker connection failure in which messages are checked for duplicates: one minute to reconnect
+/// and one to drain the backlog.
+pub const DEDUP_AFTER_OUTAGE: Duration = Duration::from_secs(2 * 60);
+/// The number of blocks within which a published message is assumed to be acknowledged to the broker. An identical
+/// payload that arrives later counts as a new message. With fast blocks, this is a few seconds.
 pub const UNACKNOWLEDGED_BLOCKS: u64 = 64;
-/// Troubles with messages of things that are counted; beyond them the oldest is forgotten.
-pub const REFUSALS_SHOWN_MAX: usize = 64;
-/// Last values of things that are remembered, bytes.
-pub const LAST_HEARD_BYTES_MAX: usize = 64 << 20;
-/// Devices of fleets of which it is remembered whether they are enrolled: some 200 bytes each.
+/// The maximum number of rejection reasons and of subscription errors in the status. The oldest entry is dropped first.
+pub const REJECTIONS_SHOWN_MAX: usize = 64;
+/// The maximum size of the cache of last messages in bytes.
+pub const MESSAGE_CACHE_BYTES_MAX: usize = 64 << 20;
+/// The maximum number of fleet devices whose enrollment state is cached, at about 200 bytes each.
 pub const INSTANCES_MAX: u32 = 262_144;
-/// So long the messages of a new device wait for the block that enrolls it.
+/// The time for which the messages of a new device wait for its enrollment.
 pub const ENROLL_TIME: Duration = Duration::from_secs(20);
-/// Devices that are shown as waiting to be enrolled; others take their places.
+/// The maximum number of devices that the status lists as waiting for enrollment. New entries replace existing ones.
 pub const WAITING_SHOWN_MAX: usize = 1_024;
-/// Messages of a batch that more gateways must bring.
+/// The maximum number of messages in a batch that need a quorum of gateways.
 pub const QUORUM_MESSAGES_MAX: usize = 32;
-/// Gas that each of them gets beyond the estimate: whoever completes a quorum pays for reading and keeping the message, and an estimate
-/// cannot tell who that will be.
+/// The extra gas for each message that needs a quorum. The gateway that completes the quorum pays for decoding and
+/// storing the message, which an estimate cannot predict.
 pub const QUORUM_MESSAGE_GAS: u64 = 1_000_000;
-/// Subscriptions: each holds a connection.
-pub const FOLLOWED_MAX: usize = 1_024;
-/// Between questions for a thing that the node does not answer: it may be busy, or start again. Then the next thing has its turn.
-pub const LOOK_UP_PAUSES: [Duration; 4] =
+/// The maximum number of subscriptions. Each one holds a connection.
+pub const SUBSCRIPTIONS_MAX: usize = 1_024;
+/// The delays between retries of a failed thing lookup, in case the node is busy or restarting. After the last retry,
+/// the thing is skipped.
+pub const LOOKUP_RETRY_DELAYS: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_secs(3), Duration::from_secs(9), Duration::from_secs(27)];
-/// Between questions what a mapping makes of an answer, while the node is busy or away. Then the attempt is made again.
-pub const READ_PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
-/// Things that were looked up and wait to be followed.
+/// The delays between retries of a mapping call while the node is busy or unreachable. After the last retry, the
+/// attempt is repeated.
+pub const MAPPING_RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
+/// The capacity of the channel for things that were looked up but not yet subscribed to.
 pub const LOOKED_UP_MAX: usize = 64;
-/// A trouble that lasts is logged again after this.
-pub const SAY_AGAIN: Duration = Duration::from_secs(60);
-/// A thing that cannot be followed for a reason that lasts, as a password that its broker refuses, is tried again after this:
-/// whoever mends it need not know of the gateway. Seldom enough not to be taken for an attack.
-pub const FOLLOW_AGAIN: Duration = Duration::from_secs(5 * 60);
-/// The same trouble with a thing is logged again after this.
-pub const SAME_TROUBLE_AGAIN: Duration = Duration::from_secs(60 * 60);
-/// Failed requests whose reasons are remembered for the operator.
+/// The interval at which insufficient funds are logged again.
+pub const FUNDS_LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The delay before resubscribing after a permanent failure, such as a rejected password. It lets the gateway recover
+/// without a restart, and is long enough not to look like an attack.
+pub const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5 * 60);
+/// The interval at which the same problem with a thing is logged again.
+pub const REPEAT_LOG_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// The maximum number of failed attempts in the status.
 pub const FAILURES_SHOWN_MAX: usize = 32;
-/// A reason that is shown, characters.
+/// The maximum length of a failure reason in characters.
 pub const REASON_CHARS_MAX: usize = 300;
 
 const _: () = {
@@ -136,5 +147,5 @@ const _: () = {
     assert!(WINDOW_SECONDS > WINDOW_SECONDS_LEFT_MIN);
     assert!(WINDOW_SECONDS_LEFT_MIN >= crate::limits::ATTEMPT_TIMEOUT.as_secs());
     assert!(WINDOW_SECONDS_MAX >= WINDOW_SECONDS);
-    assert!(DOUBTFUL_AFTER_FAILURE.as_secs() > crate::limits::RECONNECT_PAUSE_MAX.as_secs());
+    assert!(DEDUP_AFTER_OUTAGE.as_secs() > crate::limits::RECONNECT_DELAY_MAX.as_secs());
 };

@@ -1,63 +1,63 @@
-//! The service: finds the open requests that name this gateway, carries them out, agrees with the other gateways, and tells
-//! the chain. Brings messages of things to it too.
+//! The gateway service. It executes the open requests that name this gateway, aggregates the responses with the other
+//! gateways and reports the result. It also publishes device messages on chain.
 //!
 //! ```text
-//!                 requests, logs                          words of the others
+//!                 requests, logs                     other gateways' responses
 //!  node ──────────────────────────► jobs ◄──────────────────────────────────── node ◄── p2p
-//!   ▲                                │ whose turn? (rotation)                    ▲
-//!   │                                ├──► attempt ──► bindings ──► thing         │
-//!   │                                │       └──► word, signed ──────────────────┘
-//!   │ report, custody                ▼ agreement
+//!   ▲                                │ rotation                                  ▲
+//!   │                                ├──► attempt ──► bindings ──► device        │
+//!   │                                │       └──► signed response ───────────────┘
+//!   │ report, custody                ▼ aggregation
 //!   ├──────────────────────── transactions
 //!   │ publishBatch                   ▲
-//!   └────────────────────────────────┤
-//!  thing ──► broker ──► followers ──► mailbox ──► acknowledged when a block has it
+//!   └────────────────────────────────┴──────────┐
+//!  device ──► broker ──► subscriptions ──► mailbox ──► acknowledged once on chain
 //! ```
 //!
-//! What holds:
-//! - Nothing is kept on disk. What is open, what was sent and what was published is asked of the chain after every start; a
-//!   request's key makes a command that is given twice one command.
-//! - Whose turn it is follows from request, gateways and block time. Nobody is asked, and nobody needs to be trusted to keep
-//!   to it: the chain checks the proof alone.
-//! - A message of a thing is acknowledged only after a block has it, or has refused it for good.
-mod agreement;
-mod answer;
+//! # Invariants
+//! - Nothing is stored on disk. After every start, the open requests, sent transactions and published messages are read
+//!   from the chain. Idempotency keys let devices ignore repeated commands.
+//! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
+//!   does not depend on it, because the chain verifies only the proof.
+//! - A message that is submitted to the chain is acknowledged only after it was included or permanently rejected.
+mod admission;
+mod aggregation;
 mod attempt;
 mod chain;
 mod clock;
 mod envelope;
-mod followers;
 mod funds;
 mod job;
 mod keys;
-mod last_heard;
 pub mod limits;
-mod link;
 mod mailbox;
+mod message_cache;
 mod node;
+mod outages;
 mod provider;
-mod refusals;
-mod room;
+mod rejections;
+mod response;
 mod rotation;
 mod session;
 mod status;
+mod subscriptions;
 mod transactions;
 
-pub use answer::AnswerMessage;
-pub use node::{HttpNode, NodeRpc, result};
-pub use refusals::refusal;
+pub use node::{NodeRpc, decode_response, http_node};
+pub use rejections::rejection_reason;
+pub use response::GatewayResponse;
 pub use status::{
-    AttemptFailure, GatewayStatus, MessageRefusal, StatusBoard, Unheard, WaitingDevice, describe_metrics,
+    AttemptFailure, GatewayStatus, MessageRejection, StatusBoard, SubscriptionError, WaitingDevice, describe_metrics,
 };
 
 use crate::Bindings;
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use limits::NODE_RETRY;
-use session::{Session, Work};
+use session::{ServiceState, Session};
 use std::sync::Arc;
 
-/// A gateway: bindings to things, an account, and a node.
+/// A gateway, consisting of protocol bindings, an account and a connection to a node.
 pub struct Gateway {
     node: Arc<dyn NodeRpc>,
     bindings: Arc<Bindings>,
@@ -66,30 +66,30 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// A gateway with the account of `key`, which requests and things name, and which pays for its transactions.
+    /// Creates a gateway. The account of `key` identifies it in requests and things, and pays for its transactions.
     pub fn new(node: Arc<dyn NodeRpc>, bindings: Bindings, key: PrivateKeySigner, status: StatusBoard) -> Self {
         status.update(|status| status.account = key.address());
         Self { node, bindings: Arc::new(bindings), key, status }
     }
 
-    /// Its account.
+    /// Returns the gateway's account address.
     pub fn account(&self) -> Address {
         self.key.address()
     }
 
-    /// Works until it is dropped. A node that does not answer is asked again.
+    /// Runs the gateway until the future is dropped, retrying after node errors.
     pub async fn run(self) {
-        let mut work = Work::new(self.bindings, self.key.address(), self.status.clone());
-        let mut told = None;
+        let mut state = ServiceState::new(self.bindings, self.key.address(), self.status.clone());
+        let mut last_logged = None;
         loop {
-            let opened = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut work).await;
+            let opened = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await;
             let error = match opened {
-                Ok(mut session) => match session.step(&mut work).await {
+                Ok(mut session) => match session.step(&mut state).await {
                     Ok(()) => {
-                        if told.take().is_some() {
-                            tracing::info!("the gateway works again");
+                        if last_logged.take().is_some() {
+                            tracing::info!("gateway recovered");
                         }
-                        session.run(&mut work).await
+                        session.run(&mut state).await
                     }
                     Err(error) => error,
                 },
@@ -97,10 +97,10 @@ impl Gateway {
             };
             let problem = error.to_string();
             self.status.update(|status| status.problem.clone_from(&problem));
-            // A node that is away for an hour is one line.
-            if told.as_ref() != Some(&problem) {
-                tracing::warn!(%error, "the gateway cannot work: it tries again until it can");
-                told = Some(problem);
+            // Log only when the error changes, so that a long outage produces one line.
+            if last_logged.as_ref() != Some(&problem) {
+                tracing::warn!(%error, "gateway interrupted; retrying");
+                last_logged = Some(problem);
             }
             tokio::time::sleep(NODE_RETRY).await;
         }

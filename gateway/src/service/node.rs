@@ -1,80 +1,62 @@
-//! [`NodeRpc`]: the way to a node's JSON-RPC, over HTTP or inside its process.
-use super::limits::{NODE_ANSWER_BYTES_MAX, NODE_ANSWER_TIME, POLL};
-use crate::{GatewayError, error::innermost};
+//! The gateway's connection to a node's JSON-RPC API, over HTTP or inside the node's process.
+use super::limits::{NODE_CALL_TIMEOUT, POLL};
+use crate::GatewayError;
 use async_trait::async_trait;
-use jsonrpsee::{
-    core::{ClientError, client::ClientT},
-    http_client::HttpClient,
-    types::{ErrorObject, Response, ResponsePayload},
-};
+use pervade_client::{ClientError, HttpRpcClient};
 use serde_json::{Value, value::RawValue};
 
-/// A node's JSON-RPC.
+/// A transport for the gateway's JSON-RPC calls.
 #[async_trait]
 pub trait NodeRpc: Send + Sync + 'static {
-    /// Calls a method with a list of parameters.
+    /// Calls a method with an array of parameters and returns its result.
     ///
     /// # Errors
-    /// [`GatewayError::Node`] without an answer; [`GatewayError::Refused`] for an error object.
+    /// Returns [`GatewayError::Node`] if there is no valid response, and [`GatewayError::Rpc`] if the response is an
+    /// error.
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError>;
 
-    /// Waits until there may be news, or for a while.
-    async fn news(&self);
+    /// Waits until the node may have a new block or a new gateway response. It can return spuriously.
+    async fn wait_for_activity(&self);
 }
 
-/// A node that is asked over HTTP.
-#[derive(Debug, Clone)]
-pub struct HttpNode {
-    url: String,
-    client: HttpClient,
-}
-
-impl HttpNode {
-    /// The node at `url`, `http://host:port`.
-    ///
-    /// # Errors
-    /// [`GatewayError::Node`] if that is no such URL.
-    pub fn new(url: impl Into<String>) -> Result<Self, GatewayError> {
-        let url = url.into();
-        let client = HttpClient::builder().request_timeout(NODE_ANSWER_TIME).max_response_size(NODE_ANSWER_BYTES_MAX);
-        let failed = |error| GatewayError::Node { method: "connect", reason: format!("{url}: {error}") };
-        Ok(Self { client: client.build(&url).map_err(failed)?, url })
-    }
+/// Returns a transport to the node at `url`, which has the form `http://host:port`.
+///
+/// # Errors
+/// Returns [`GatewayError::Node`] if the URL is invalid.
+pub fn http_node(url: &str) -> Result<HttpRpcClient, GatewayError> {
+    let client = HttpRpcClient::new(url).map_err(|error| gateway_error("connect", error))?;
+    Ok(client.with_timeout(NODE_CALL_TIMEOUT))
 }
 
 #[async_trait]
-impl NodeRpc for HttpNode {
+impl NodeRpc for HttpRpcClient {
     async fn call(&self, method: &'static str, params: Value) -> Result<Box<RawValue>, GatewayError> {
-        let params = match params {
-            Value::Array(list) => list,
-            one => vec![one],
-        };
-        self.client.request(method, params).await.map_err(|error| match error {
-            ClientError::Call(error) => refused(method, &error),
-            error => {
-                let advice = "is the node running, and does it serve HTTP (--http) there?";
-                GatewayError::Node { method, reason: format!("{}: {}: {advice}", self.url, innermost(&error)) }
+        self.call_raw(method, &params).await.map_err(|error| match error {
+            ClientError::Transport { reason, .. } => {
+                let advice = "check that the node is running and serves HTTP (--http) at this address";
+                GatewayError::Node { method, reason: format!("{}: {reason}: {advice}", self.url()) }
             }
+            error => gateway_error(method, error),
         })
     }
 
-    async fn news(&self) {
+    async fn wait_for_activity(&self) {
         tokio::time::sleep(POLL).await;
     }
 }
 
-/// The result in an answer of JSON-RPC.
+/// Extracts the result from a complete JSON-RPC response, for transports that do not use HTTP.
 ///
 /// # Errors
-/// [`GatewayError::Refused`] if it is an error.
-pub fn result(method: &'static str, answer: &RawValue) -> Result<Box<RawValue>, GatewayError> {
-    let answer = serde_json::from_str::<Response<'_, Box<RawValue>>>(answer.get());
-    match answer.map_err(|error| GatewayError::Node { method, reason: error.to_string() })?.payload {
-        ResponsePayload::Success(result) => Ok(result.into_owned()),
-        ResponsePayload::Error(error) => Err(refused(method, &error)),
-    }
+/// Returns the same errors as [`NodeRpc::call`].
+pub fn decode_response(method: &'static str, response: &RawValue) -> Result<Box<RawValue>, GatewayError> {
+    pervade_client::rpc::decode_response(method, response).map_err(|error| gateway_error(method, error))
 }
 
-fn refused(method: &'static str, error: &ErrorObject<'_>) -> GatewayError {
-    GatewayError::Refused { method, code: error.code().into(), message: error.message().to_owned() }
+fn gateway_error(method: &'static str, error: ClientError) -> GatewayError {
+    match error {
+        ClientError::Rpc { code, message, .. } => GatewayError::Rpc { method, code: code.into(), message },
+        ClientError::Transport { reason, .. } => GatewayError::Node { method, reason },
+        error => GatewayError::Node { method, reason: error.to_string() },
+    }
 }

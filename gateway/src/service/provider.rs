@@ -1,37 +1,42 @@
-//! Answers that a provider of the Contract Database must prove: looked at before gateways say that the thing gave them. The chain
-//! would refuse the report, and the contract would hear of a timeout.
-use super::chain::{Chain, Request};
+//! Verifies the proof in a response from a Contract Database provider before the gateway signs it. Otherwise the chain
+//! would reject the report, and the contract would only see a timeout.
+use super::chain::{Chain, ThingRequest};
 use crate::GatewayError;
+use pervade_attestation::{AttestationError, CountingMeter, Policy, PublicKey, verify_quorum, verify_signed};
 use pervade_contracts::{Fetch, IContractDatabase::ProviderKind, digest};
-use pervade_evidence::{EvidenceError, Policy, PublicKey, Tally, verify_quorum, verify_signed};
 
-/// Why the chain would not take an answer for the provider's word; `None` if it would, or if the request names no provider.
+/// Returns the reason why the chain would reject a provider's response. Returns `None` if the proof is valid or the
+/// request has no provider.
 ///
 /// # Errors
-/// The node does not answer.
-pub(super) async fn objection(chain: &Chain, request: &Request, answer: &[u8]) -> Result<Option<String>, GatewayError> {
+/// Returns an error if a call to the node fails.
+pub(super) async fn proof_error(
+    chain: &Chain,
+    request: &ThingRequest,
+    response: &[u8],
+) -> Result<Option<String>, GatewayError> {
     let Some(provider) = request.provider else { return Ok(None) };
     let provider = chain.provider(provider).await?;
     let now_s = chain.head().await?.timestamp.to();
     let nonce = digest(&Fetch { requestId: request.request_id }, chain.id);
-    let keys: Result<Vec<_>, EvidenceError> = provider.keys.iter().map(|key| PublicKey::from_cose(key)).collect();
-    let mut meter = Tally::default();
+    let keys: Result<Vec<_>, AttestationError> = provider.keys.iter().map(|key| PublicKey::from_cose(key)).collect();
+    let mut meter = CountingMeter::default();
     let proved = match provider.kind {
-        ProviderKind::Signed => keys.and_then(|keys| verify_signed(&keys, answer, &mut meter)).map(drop),
-        ProviderKind::Quorum => keys.and_then(|keys| verify_quorum(&keys, answer, &mut meter)).map(drop),
+        ProviderKind::Signed => keys.and_then(|keys| verify_signed(&keys, response, &mut meter)).map(drop),
+        ProviderKind::Quorum => keys.and_then(|keys| verify_quorum(&keys, response, &mut meter)).map(drop),
         ProviderKind::Attested => Policy::parse(&provider.policy, &mut meter)
-            .and_then(|policy| policy.verify(answer, nonce.as_slice(), now_s, &mut meter))
+            .and_then(|policy| policy.verify(response, nonce.as_slice(), now_s, &mut meter))
             .map(drop),
         _ => Ok(()),
     };
-    Ok(proved.err().map(|error| format!("the provider's word does not hold: {error}")))
+    Ok(proved.err().map(|error| format!("invalid provider proof: {error}")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::service::{
-        chain::{Agreement, RequestOperation},
+        chain::{Aggregation, RequestOperation},
         node::NodeRpc,
     };
     use alloy_primitives::{Address, B256, Bytes, U64, U256};
@@ -42,11 +47,11 @@ mod tests {
     use serde_json::{Value, json};
     use std::sync::Arc;
 
-    /// A chain that has one provider, with this key.
-    struct Node(SigningKey);
+    /// A mock node with one provider that has this key.
+    struct MockNode(SigningKey);
 
     #[async_trait]
-    impl NodeRpc for Node {
+    impl NodeRpc for MockNode {
         async fn call(&self, method: &'static str, _: Value) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
             let key =
                 [&[0xa4, 1, 1, 3, 0x27, 0x20, 6, 0x21, 0x58, 0x20][..], self.0.verifying_key().as_bytes()].concat();
@@ -57,18 +62,18 @@ mod tests {
                 keys: vec![key.into()],
                 policy: Bytes::new(),
             };
-            let answer = match method {
+            let response = match method {
                 "eth_chainId" => json!("0x1"),
                 "eth_call" => json!(Bytes::from(IContractDatabase::providerOfCall::abi_encode_returns(&provider))),
                 _ => json!({ "number": "0x1", "timestamp": "0x1" }),
             };
-            Ok(serde_json::value::to_raw_value(&answer).unwrap())
+            Ok(serde_json::value::to_raw_value(&response).unwrap())
         }
 
-        async fn news(&self) {}
+        async fn wait_for_activity(&self) {}
     }
 
-    /// COSE_Sign1 of four bytes, with EdDSA.
+    /// Returns a COSE_Sign1 message with a four-byte payload, signed with EdDSA.
     fn signed(key: &SigningKey) -> Vec<u8> {
         let protected = [0x43, 0xa1, 1, 0x27];
         let payload = [0x44, 2, 1, 0x2e, 5];
@@ -78,32 +83,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_the_provider_did_not_sign_is_no_answer() {
-        let (key, stranger) = (SigningKey::from_bytes(&[1; 32]), SigningKey::from_bytes(&[2; 32]));
-        let chain = Chain::open(Arc::new(Node(key.clone()))).await.unwrap();
-        let mut request = Request {
+    async fn rejects_response_not_signed_by_provider() {
+        let (key, other_key) = (SigningKey::from_bytes(&[1; 32]), SigningKey::from_bytes(&[2; 32]));
+        let chain = Chain::open(Arc::new(MockNode(key.clone()))).await.unwrap();
+        let mut request = ThingRequest {
             request_id: U256::ONE,
             thing: B256::ZERO,
             operation: RequestOperation::ReadProperty,
             affordance: "price".into(),
             input: Bytes::new(),
             mapping_id: B256::ZERO,
-            agreement: Agreement::Gateway,
+            aggregation: Aggregation::Gateway,
             created: U64::ZERO,
             deadline: U64::from(9),
             max_attempts: 1,
             max_result_bytes: 1_024,
-            status: crate::service::chain::Status::Pending,
+            status: crate::service::chain::RequestStatus::Pending,
             gateways: Vec::new(),
             provider: Some(B256::ZERO),
             content: None,
+            ..ThingRequest::default()
         };
-        assert_eq!(objection(&chain, &request, &signed(&key)).await.unwrap(), None);
-        for wrong in [signed(&stranger), b"42".to_vec()] {
-            let objection = objection(&chain, &request, &wrong).await.unwrap().unwrap();
-            assert!(objection.contains("the provider's word does not hold"), "{objection}");
+        assert_eq!(proof_error(&chain, &request, &signed(&key)).await.unwrap(), None);
+        for invalid in [signed(&other_key), b"42".to_vec()] {
+            let error = proof_error(&chain, &request, &invalid).await.unwrap().unwrap();
+            assert!(error.contains("invalid provider proof"), "{error}");
         }
         request.provider = None;
-        assert_eq!(objection(&chain, &request, b"42").await.unwrap(), None);
+        assert_eq!(proof_error(&chain, &request, b"42").await.unwrap(), None);
     }
 }

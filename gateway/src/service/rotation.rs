@@ -1,38 +1,39 @@
-//! Whose turn it is: pure functions of a request, its gateways and block time, so that gateways agree without talking.
+//! The schedule of attempts and the order in which gateways act. Both are pure functions of the request, its gateways
+//! and block time, so gateways need no coordination.
 use super::limits::{WINDOW_JITTER_PARTS, WINDOW_SECONDS, WINDOW_SECONDS_MAX};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
-/// A window of block time, in which one gateway may try to carry a request out.
+/// A period of block time in which one attempt at a request may be made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Window {
-    /// Counts from 0; the attempt in it is the next number.
+pub(crate) struct AttemptWindow {
+    /// The zero-based index, which is one less than the attempt number.
     pub(crate) index: u32,
-    /// First second of it, unix.
-    pub(crate) begins: u64,
-    /// First second after it, unix.
-    pub(crate) ends: u64,
+    /// The start in Unix seconds, inclusive.
+    pub(crate) starts_at: u64,
+    /// The end in Unix seconds, exclusive.
+    pub(crate) ends_at: u64,
 }
 
-impl Window {
-    /// The window of a request at a time; `None` before the first begins and after the last of `attempts` ended.
+impl AttemptWindow {
+    /// Returns the request's window at time `now`, or `None` before the first window and after the last.
     ///
-    /// The first begins with the request. Each is twice as long as the one before it, up to a limit, and from the second on a
-    /// part of a window later, by the request's id.
+    /// The first window starts when the request is created. Each one is twice as long as the previous one, up to a
+    /// limit. The start of every later window is delayed by a jitter that is derived from the request ID.
     pub(crate) fn at(request: U256, created: u64, attempts: u8, now: u64) -> Option<Self> {
-        let mut begins = created;
+        let mut starts_at = created;
         for index in 0..u32::from(attempts) {
             let length = length(index);
             let next = next_length(index, attempts).map(|next| jitter(request, index, next)).unwrap_or_default();
-            let ends = begins.saturating_add(length).saturating_add(next);
-            if (begins..ends).contains(&now) {
-                return Some(Self { index, begins, ends });
+            let ends_at = starts_at.saturating_add(length).saturating_add(next);
+            if (starts_at..ends_at).contains(&now) {
+                return Some(Self { index, starts_at, ends_at });
             }
-            begins = ends;
+            starts_at = ends_at;
         }
         None
     }
 
-    /// Number of the attempt in it, from 1.
+    /// Returns the number of the attempt in this window, starting at 1.
     pub(crate) fn attempt(self) -> u32 {
         self.index.saturating_add(1)
     }
@@ -47,11 +48,11 @@ fn next_length(index: u32, attempts: u8) -> Option<u64> {
     (next < u32::from(attempts)).then(|| length(next))
 }
 
-/// Seconds that a window begins later.
+/// Returns the number of seconds by which the start of the next window is delayed.
 fn jitter(request: U256, index: u32, length: u64) -> u64 {
     let parts = length.checked_div(WINDOW_JITTER_PARTS).unwrap_or_default();
-    let word = hash(request, index, None);
-    let number = u64::from_be_bytes(word.first_chunk().copied().unwrap_or_default());
+    let digest = hash(request, index, None);
+    let number = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
     number.checked_rem(parts.saturating_add(1)).unwrap_or_default()
 }
 
@@ -65,18 +66,18 @@ fn hash(request: U256, index: u32, gateway: Option<Address>) -> B256 {
     keccak256(bytes)
 }
 
-/// The gateways of a request in the order of their turns for an attempt (rendezvous hashing, Thaler and Ravishankar 1996: the
-/// order of the others does not change when one is missing).
+/// Orders the gateways for an attempt by rendezvous hashing (Thaler and Ravishankar, 1996). Removing a gateway does not
+/// change the order of the others.
 pub(crate) fn order(request: U256, attempt: u32, gateways: &[Address]) -> Vec<Address> {
     let mut order = gateways.to_vec();
     order.sort_by_cached_key(|gateway| std::cmp::Reverse(hash(request, attempt, Some(*gateway))));
     order
 }
 
-/// A gateway's place in the order of an attempt, from 0.
-pub(crate) fn place(request: U256, attempt: u32, gateways: &[Address], gateway: Address) -> Option<u32> {
-    let place = order(request, attempt, gateways).iter().position(|other| *other == gateway)?;
-    u32::try_from(place).ok()
+/// Returns a gateway's zero-based rank in the order for an attempt.
+pub(crate) fn rank(request: U256, attempt: u32, gateways: &[Address], gateway: Address) -> Option<u32> {
+    let rank = order(request, attempt, gateways).iter().position(|other| *other == gateway)?;
+    u32::try_from(rank).ok()
 }
 
 #[cfg(test)]
@@ -89,33 +90,37 @@ mod tests {
     }
 
     #[test]
-    fn windows_follow_each_other_without_gaps_and_end_after_the_last_attempt() {
+    fn windows_are_contiguous_and_end_after_last_attempt() {
         for id in 1..50u64 {
             let (id, created) = (U256::from(id), 1_000);
             let (mut now, mut indices) = (created, Vec::new());
-            while let Some(window) = Window::at(id, created, 16, now) {
-                assert_eq!(window.begins, now, "no gap before window {}", window.index);
-                assert!(window.ends - window.begins >= WINDOW_SECONDS);
-                assert_eq!(Window::at(id, created, 16, window.ends - 1), Some(window));
+            while let Some(window) = AttemptWindow::at(id, created, 16, now) {
+                assert_eq!(window.starts_at, now, "no gap before window {}", window.index);
+                assert!(window.ends_at - window.starts_at >= WINDOW_SECONDS);
+                assert_eq!(AttemptWindow::at(id, created, 16, window.ends_at - 1), Some(window));
                 indices.push(window.index);
-                now = window.ends;
+                now = window.ends_at;
             }
             assert_eq!(indices, (0..16).collect::<Vec<_>>());
-            assert_eq!(Window::at(id, created, 16, created - 1), None);
+            assert_eq!(AttemptWindow::at(id, created, 16, created - 1), None);
         }
     }
 
     #[test]
-    fn the_first_window_begins_with_the_request_and_later_ones_are_longer() {
-        let window = |now| Window::at(U256::from(7), 100, 4, now);
-        assert_eq!(window(100).unwrap().begins, 100);
-        let lengths: Vec<_> = std::iter::successors(window(100), |one| window(one.ends)).collect();
+    fn first_window_starts_at_creation_and_later_ones_grow() {
+        let window = |now| AttemptWindow::at(U256::from(7), 100, 4, now);
+        assert_eq!(window(100).unwrap().starts_at, 100);
+        let lengths: Vec<_> = std::iter::successors(window(100), |one| window(one.ends_at)).collect();
         assert_eq!(lengths.len(), 4);
-        assert!(lengths.windows(2).all(|pair| pair[1].ends - pair[1].begins > pair[0].ends - pair[0].begins - 8));
+        assert!(
+            lengths
+                .windows(2)
+                .all(|pair| pair[1].ends_at - pair[1].starts_at > pair[0].ends_at - pair[0].starts_at - 8)
+        );
     }
 
     #[test]
-    fn turns_are_shared_evenly_and_move_with_the_attempt() {
+    fn first_rank_is_evenly_distributed_and_varies_by_attempt() {
         let all = gateways(4);
         let mut firsts = BTreeMap::<Address, u32>::new();
         for id in 0..1_000u64 {
@@ -131,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_the_others_does_not_depend_on_who_is_missing_or_named_first() {
+    fn order_is_independent_of_input_order_and_missing_gateways() {
         let (id, all) = (U256::from(3), gateways(7));
         let order_of_all = order(id, 1, &all);
         let mut reversed = all.clone();
@@ -142,6 +147,6 @@ mod tests {
             let expected: Vec<_> = order_of_all.iter().copied().filter(|one| one != missing).collect();
             assert_eq!(order(id, 1, &rest), expected);
         }
-        assert_eq!(place(id, 1, &all, Address::ZERO), None);
+        assert_eq!(rank(id, 1, &all, Address::ZERO), None);
     }
 }

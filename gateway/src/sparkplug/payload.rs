@@ -1,9 +1,10 @@
-//! `sparkplug_b.proto`, as far as mappings read it. Messages that nobody here looks into are bytes: on the wire they are the same.
+//! The subset of `sparkplug_b.proto` that mappings read. Nested messages that the gateway does not inspect are declared
+//! as bytes, which have the same wire format.
 use flate2::read::{GzDecoder, ZlibDecoder};
 use prost::Message;
 use std::io::{self, Read};
 
-/// The `uuid` of a payload whose `body` is another one, as Eclipse Tahu compresses it.
+/// The `uuid` that marks a payload whose `body` is a compressed payload, as produced by Eclipse Tahu.
 const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -14,9 +15,9 @@ pub(super) struct Payload {
     pub(super) metrics: Vec<Metric>,
 }
 
-/// The same message, for its other fields.
+/// The fields of a payload that are used for compression.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Wrapper {
+struct CompressionFields {
     #[prost(string, tag = "4")]
     uuid: String,
     #[prost(bytes = "vec", tag = "5")]
@@ -24,24 +25,24 @@ struct Wrapper {
 }
 
 impl Payload {
-    /// Reads one, which may be compressed from at most so many bytes.
+    /// Decodes a payload. A compressed payload may expand to at most `bytes_max` bytes.
     pub(super) fn read(bytes: &[u8], bytes_max: usize) -> io::Result<Self> {
-        let Wrapper { uuid, body } = Wrapper::decode(bytes)?;
+        let CompressionFields { uuid, body } = CompressionFields::decode(bytes)?;
         if uuid != COMPRESSED {
             return Ok(Self::decode(bytes)?);
         }
-        let (mut plain, most) = (Vec::new(), bytes_max as u64 + 1);
+        let (mut plain, read_limit) = (Vec::new(), bytes_max as u64 + 1);
         let length = match body.starts_with(&[0x1f, 0x8b]) {
-            true => GzDecoder::new(body.as_slice()).take(most).read_to_end(&mut plain)?,
-            false => ZlibDecoder::new(body.as_slice()).take(most).read_to_end(&mut plain)?,
+            true => GzDecoder::new(body.as_slice()).take(read_limit).read_to_end(&mut plain)?,
+            false => ZlibDecoder::new(body.as_slice()).take(read_limit).read_to_end(&mut plain)?,
         };
         if length > bytes_max {
-            return Err(io::Error::other(format!("it has more than {bytes_max} bytes when it is decompressed")));
+            return Err(io::Error::other(format!("decompressed payload exceeds {bytes_max} bytes")));
         }
         Ok(Self::decode(plain.as_slice())?)
     }
 
-    /// The number that a birth and the death that belongs to it share.
+    /// Returns the `bdSeq` number, which a birth shares with its death certificate.
     pub(super) fn session(&self) -> Option<u64> {
         let metric = self.metrics.iter().find(|metric| metric.name.as_deref() == Some("bdSeq"))?;
         metric.long_value.or(metric.int_value.map(u64::from))

@@ -1,4 +1,4 @@
-//! `[[keys]]` of the configuration: a file of meters' keys, and whom it serves.
+//! The `[[keys]]` section of the configuration: a file of meter keys and the things that may use them.
 //!
 //! ```text
 //!  # meter           key                               authentication key (DLMS, optional)
@@ -7,7 +7,7 @@
 //! ```
 use super::Cipher;
 use crate::{
-    GatewayError, Origin, Thing,
+    DescriptionOrigin, GatewayError, Thing,
     limits::KEY_FILE_BYTES_MAX,
     target::{Target, path_matches},
 };
@@ -20,32 +20,35 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The keys of one file.
+/// The meter keys from one file, with the restrictions on their use.
 pub(crate) struct KeyFile {
     cipher: Cipher,
-    /// Its path is a pattern.
+    /// The URL that telegrams must come from. Its path is a pattern.
     source: Target,
     registered_by: Vec<Address>,
-    /// By names in upper case.
+    /// The keys by uppercase meter ID.
     meters: BTreeMap<String, MeterKeys>,
 }
 
-/// Has no `Debug`, so that no log shows it.
+/// The keys of one meter. This type does not implement `Debug`, so that keys cannot be logged.
 pub(super) struct MeterKeys {
     pub(super) key: [u8; 16],
     pub(super) authentication_key: Option<[u8; 16]>,
-    /// A telegram without a MAC or tag is refused.
+    /// Whether telegrams without a MAC or tag are rejected.
     pub(super) must_authenticate: bool,
 }
 
 impl KeyFile {
-    /// The name of a thing shows who registered it. Its owner shows nothing: things can be given to anybody unasked.
+    /// Returns whether `thing` may use these keys.
+    ///
+    /// The check uses the thing's on-chain ID, which proves who registered it. The owner proves nothing, because a
+    /// thing can be transferred to any account without its consent.
     pub(super) fn serves(&self, cipher: Cipher, thing: &Thing) -> bool {
-        let name_by = |account: &Address| keccak256((*account, thing.id().to_owned()).abi_encode_params());
+        let id_for = |account: &Address| keccak256((*account, thing.id().to_owned()).abi_encode_params());
         self.cipher == cipher
             && thing.origin.is_some_and(|origin| match origin {
-                Origin::Chain(name) => self.registered_by.iter().any(|account| name_by(account) == name),
-                Origin::Operator => true,
+                DescriptionOrigin::Chain(name) => self.registered_by.iter().any(|account| id_for(account) == name),
+                DescriptionOrigin::Operator => true,
             })
     }
 
@@ -55,7 +58,7 @@ impl KeyFile {
             && path_matches(&source.path, &target.path)
     }
 
-    pub(super) fn of(&self, meter: &str) -> Option<&MeterKeys> {
+    pub(super) fn get_keys(&self, meter: &str) -> Option<&MeterKeys> {
         self.meters.get(meter)
     }
 }
@@ -66,10 +69,10 @@ impl fmt::Debug for KeyFile {
     }
 }
 
-/// `[[keys]]` as it is written.
+/// A `[[keys]]` section before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct KeysText {
+pub(crate) struct RawKeyFile {
     cipher: Cipher,
     file: PathBuf,
     source: String,
@@ -78,10 +81,10 @@ pub(crate) struct KeysText {
     authenticated: bool,
 }
 
-impl KeysText {
-    /// Reads the file. Errors name a line and never quote it.
-    pub(crate) fn check(self, index: usize, folder: &Path) -> Result<KeyFile, GatewayError> {
-        let wrong =
+impl RawKeyFile {
+    /// Validates the section and reads its key file. Errors give the line number but never the line's content.
+    pub(crate) fn check(self, index: usize, directory: &Path) -> Result<KeyFile, GatewayError> {
+        let invalid_field =
             |part: &str, value, problem| GatewayError::Field { field: format!("keys[{index}].{part}"), value, problem };
         let is_pattern = |source: &Target| {
             let head = source.path.strip_suffix("**").unwrap_or(&source.path);
@@ -89,51 +92,52 @@ impl KeysText {
         };
         let source =
             Target::parse(&self.source.replace(' ', "%20"), None).ok().filter(is_pattern).ok_or_else(|| {
-                wrong(
-                    "source",
-                    self.source.clone(),
-                    "an address with * or a final ** in its path: mqtt://broker/meters/**",
-                )
+                invalid_field("source", self.source.clone(), "expected a URL pattern such as mqtt://broker/meters/**")
             })?;
         if self.registered_by.is_empty() {
-            return Err(wrong("registered_by", "[]".to_owned(), "name the accounts whose things may use these keys"));
+            return Err(invalid_field(
+                "registered_by",
+                "[]".to_owned(),
+                "list the accounts whose things may use these keys",
+            ));
         }
-        let file = folder.join(&self.file);
+        let file = directory.join(&self.file);
         let text =
             read(&file).map_err(|error| GatewayError::File { field: format!("keys[{index}].file: "), file, error })?;
         let mut meters = BTreeMap::new();
         for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1u32..) {
-            let wrong = |problem| wrong("file", format!("{}, line {number}", self.file.display()), problem);
-            if let Some((meter, keys)) = self.line(line).map_err(wrong)?
+            let invalid_field =
+                |problem| invalid_field("file", format!("{}, line {number}", self.file.display()), problem);
+            if let Some((meter, keys)) = self.parse_line(line).map_err(invalid_field)?
                 && meters.insert(meter, keys).is_some()
             {
-                return Err(wrong("this meter is listed twice"));
+                return Err(invalid_field("duplicate meter"));
             }
         }
         Ok(KeyFile { cipher: self.cipher, source, registered_by: self.registered_by, meters })
     }
 
-    fn line(&self, line: &str) -> Result<Option<(String, MeterKeys)>, &'static str> {
+    fn parse_line(&self, line: &str) -> Result<Option<(String, MeterKeys)>, &'static str> {
         let line = line.split('#').next().unwrap_or_default();
         let words: Vec<_> = line.split([' ', '\t', ',', ';']).filter(|word| !word.is_empty()).collect();
-        let key = |word: &str| hex::decode_to_array(word).map_err(|_| "a key has 32 hexadecimal digits");
+        let key = |word: &str| hex::decode_to_array(word).map_err(|_| "a key must have 32 hexadecimal digits");
         let (meter, key, authentication_key) = match (self.cipher, words.as_slice()) {
             (_, []) => return Ok(None),
             (Cipher::Dlms, [_, _]) if self.authenticated => {
-                return Err("authenticated = true needs an authentication key");
+                return Err("authenticated = true requires an authentication key");
             }
             (_, [meter, first]) => (meter, key(first)?, None),
             (Cipher::Dlms, [meter, first, second]) => (meter, key(first)?, Some(key(second)?)),
-            _ => return Err("a line has a meter and its key; for dlms an authentication key may follow"),
+            _ => return Err("expected a meter and its key, and optionally an authentication key for dlms"),
         };
         let is_digits = |digits: &[u8], count| digits.len() == count && digits.iter().all(u8::is_ascii_hexdigit);
         match (self.cipher, meter.as_bytes()) {
             (Cipher::Wmbus, number) if is_digits(number, 8) => {}
             (Cipher::Wmbus, [a, b, c, number @ ..])
                 if is_digits(number, 8) && [a, b, c].into_iter().all(u8::is_ascii_alphabetic) => {}
-            (Cipher::Wmbus, _) => return Err("a meter is 8 digits, which its manufacturer may precede: KAM76348799"),
+            (Cipher::Wmbus, _) => return Err("expected 8 digits with an optional manufacturer code: KAM76348799"),
             (Cipher::Dlms, title) if is_digits(title, 16) => {}
-            (Cipher::Dlms, _) => return Err("a meter is its system title: 16 hexadecimal digits"),
+            (Cipher::Dlms, _) => return Err("expected a system title of 16 hexadecimal digits"),
         }
         let must_authenticate = self.authenticated || authentication_key.is_some();
         Ok(Some((meter.to_ascii_uppercase(), MeterKeys { key, authentication_key, must_authenticate })))
@@ -142,7 +146,7 @@ impl KeysText {
 
 fn read(file: &Path) -> io::Result<String> {
     if fs::metadata(file)?.len() > KEY_FILE_BYTES_MAX {
-        return Err(io::Error::other("longer than 16 MiB: split it over several [[keys]]"));
+        return Err(io::Error::other("file exceeds 16 MiB; split it across several [[keys]] sections"));
     }
     fs::read_to_string(file)
 }

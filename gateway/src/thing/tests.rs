@@ -21,7 +21,7 @@ const DESCRIPTION: &str = r#"{
     }"#;
 
 #[test]
-fn forms_are_found_by_operation() {
+fn finds_forms_by_operation() {
     let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
     let hrefs = |operation, affordance| {
         thing.forms(operation, affordance).map(|forms| forms.into_iter().map(|form| form.href).collect::<Vec<_>>())
@@ -40,11 +40,11 @@ fn forms_are_found_by_operation() {
         (Some("PUT"), &[Security::Other("oauth2".into())][..])
     );
     let mode = &thing.forms(Operation::WriteProperty, "mode").unwrap()[0];
-    assert_eq!(mode.security, [Security::ApiKey { name: "X-Key".into(), place: KeyPlace::Header }]);
+    assert_eq!(mode.security, [Security::ApiKey { name: "X-Key".into(), location: KeyLocation::Header }]);
 }
 
 #[test]
-fn terms_count_whatever_prefix_a_description_gives_them() {
+fn normalizes_term_prefixes() {
     let description = r#"{
             "@context": ["https://www.w3.org/2022/wot/td/v1.1",
                 {"http": {"@id": "http://www.w3.org/2011/http#", "@prefix": true}, "mqtt": "https://www.w3.org/2019/wot/mqtt#", "mqv": "urn:else#"}],
@@ -62,9 +62,9 @@ fn terms_count_whatever_prefix_a_description_gives_them() {
 }
 
 #[test]
-fn combinations_of_security_are_resolved_and_end() {
+fn resolves_combo_security_with_bounded_depth() {
     let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
-    let key = Security::ApiKey { name: "X-Key".into(), place: KeyPlace::Header };
+    let key = Security::ApiKey { name: "X-Key".into(), location: KeyLocation::Header };
     let other = |name: &str| Security::Other(name.into());
     let wanted = |name| thing.security(name, limits::SECURITY_DEPTH_MAX);
     assert_eq!(wanted("either"), [vec![other("oauth2")], vec![Security::Basic, key]]);
@@ -73,7 +73,7 @@ fn combinations_of_security_are_resolved_and_end() {
 }
 
 #[test]
-fn variables_that_nobody_gives_have_their_defaults() {
+fn missing_variables_use_defaults() {
     let description = br#"{"uriVariables": {"unit": {"default": "C"}, "line": {"default": 1}},
             "properties": {"t": {"uriVariables": {"line": {"default": 2}, "room": {"type": "string"}}}}}"#;
     let given = serde_json::json!({"unit": "K"});
@@ -82,15 +82,15 @@ fn variables_that_nobody_gives_have_their_defaults() {
 }
 
 #[test]
-fn what_can_be_followed_is_listed() {
+fn lists_subscribable_affordances() {
     let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
     let expected = [(Operation::ObserveProperty, "cost".to_owned()), (Operation::SubscribeEvent, "alarm".to_owned())];
-    assert_eq!(thing.followed(), expected);
+    assert_eq!(thing.subscribable(), expected);
     assert_eq!(thing.id(), "");
 }
 
 #[test]
-fn a_description_is_taken_at_the_limit_and_refused_one_past_it() {
+fn enforces_description_size_limit() {
     let padded = |bytes: usize| format!("{{}}{}", " ".repeat(bytes - 2));
     assert!(Thing::parse(padded(limits::DESCRIPTION_BYTES_MAX).as_bytes()).is_ok());
     assert!(Thing::parse(padded(limits::DESCRIPTION_BYTES_MAX + 1).as_bytes()).is_err());

@@ -1,5 +1,7 @@
-//! HTTP against a server made here, which shows what arrived.
-use crate::world::{KEY, Names, QUICK, alias, allow, bindings, bindings_in, follow, invoke, message, read, thing};
+//! Tests of the HTTP binding against a mock server that records requests.
+use crate::fixtures::{
+    KEY, MockResolver, QUICK, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
+};
 use pervade_gateway::{FailureCode, limits};
 use std::{
     fs,
@@ -11,34 +13,34 @@ use tokio::{
     sync::mpsc,
 };
 
-/// A server that answers every request with the same bytes, each in its own connection, and hands requests on.
-async fn server(answer: impl Into<Vec<u8>>) -> (u16, mpsc::Receiver<String>) {
-    let (listener, answer) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), answer.into());
+/// Starts a server that sends the same response on every connection and forwards the requests to a channel.
+async fn server(response: impl Into<Vec<u8>>) -> (u16, mpsc::Receiver<String>) {
+    let (listener, response) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), response.into());
     let port = listener.local_addr().unwrap().port();
-    let (heard, requests) = mpsc::channel(16);
+    let (recorder, requests) = mpsc::channel(16);
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
-            let (answer, heard) = (answer.clone(), heard.clone());
+            let (response, recorder) = (response.clone(), recorder.clone());
             tokio::spawn(async move {
                 let mut request = Vec::new();
                 let mut buffer = [0; 4_096];
-                while !is_whole(&request) {
+                while !is_complete(&request) {
                     let length = socket.read(&mut buffer).await.unwrap();
                     request.extend_from_slice(&buffer[..length]);
                     if length == 0 {
                         break;
                     }
                 }
-                heard.send(String::from_utf8(request).unwrap()).await.unwrap();
-                // A client that has read enough closes early.
-                let _ = socket.write_all(&answer).await;
+                recorder.send(String::from_utf8(request).unwrap()).await.unwrap();
+                // The client may close the connection early.
+                let _ = socket.write_all(&response).await;
             });
         }
     });
     (port, requests)
 }
 
-fn is_whole(request: &[u8]) -> bool {
+fn is_complete(request: &[u8]) -> bool {
     let text = String::from_utf8_lossy(request).to_ascii_lowercase();
     let Some((head, body)) = text.split_once("\r\n\r\n") else { return false };
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
@@ -54,15 +56,15 @@ fn config(port: u16) -> String {
 }
 
 #[tokio::test]
-async fn a_property_is_read_with_its_variables() {
+async fn reads_property_with_uri_variables() {
     let (port, mut requests) = server(ok(r#"{"price": 42}"#)).await;
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let thing = thing(&format!("http://service.example:{port}/ShipmentCost{{?device}}"), "");
     let input = pervade_gateway::Input::parse(br#"{"uriVariables": {"device": "Vertical Pump"}}"#).unwrap();
     let read = gateway.perform(&thing, pervade_gateway::Operation::ReadProperty, "p", &input, KEY);
-    let answer = read.await.unwrap();
-    assert_eq!(answer.body[..], *br#"{"price": 42}"#);
-    assert_eq!(answer.content_type.as_deref(), Some("application/json"));
+    let response = read.await.unwrap();
+    assert_eq!(response.body[..], *br#"{"price": 42}"#);
+    assert_eq!(response.content_type.as_deref(), Some("application/json"));
     let request = requests.recv().await.unwrap().to_lowercase();
     assert!(request.starts_with("get /shipmentcost?device=vertical%20pump http/1.1\r\n"), "{request}");
     assert!(request.contains(&format!("host: service.example:{port}\r\n")), "{request}");
@@ -70,9 +72,9 @@ async fn a_property_is_read_with_its_variables() {
 }
 
 #[tokio::test]
-async fn a_form_names_headers_and_the_type_to_accept_but_no_credentials() {
+async fn form_sets_headers_but_not_credentials() {
     let (port, mut requests) = server(ok("1")).await;
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let with = |name: &str| {
         let headers = format!(r#""htv:headers": [{{"htv:fieldName": "{name}", "htv:fieldValue": "2"}}]"#);
         thing(&format!("http://service.example:{port}/"), &format!(r#", "contentType": "application/cbor", {headers}"#))
@@ -84,19 +86,19 @@ async fn a_form_names_headers_and_the_type_to_accept_but_no_credentials() {
 }
 
 #[tokio::test]
-async fn each_answer_to_a_long_poll_is_a_message() {
+async fn each_long_poll_response_is_a_message() {
     let (port, _requests) = server(ok("open")).await;
     let door = thing(&format!("http://service.example:{port}/"), r#", "subprotocol": "longpoll""#);
-    let mut messages = follow(&bindings(&config(port), Names::none()), &door).await;
+    let mut messages = subscribe(&bindings(&config(port), MockResolver::none()), &door).await;
     for _ in 0..3 {
         assert_eq!(message(&mut messages).await.body[..], *b"open");
     }
 }
 
 #[tokio::test]
-async fn a_command_carries_its_key_and_data() {
+async fn command_carries_idempotency_key_and_data() {
     let (port, mut requests) = server("HTTP/1.1 204 No Content\r\n\r\n").await;
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let href = format!("http://service.example:{port}/open");
     assert!(invoke(&gateway, &thing(&href, ""), r#"{"data": {"door": 7}}"#).await.unwrap().body.is_empty());
     let request = requests.recv().await.unwrap();
@@ -112,21 +114,22 @@ async fn a_command_carries_its_key_and_data() {
 }
 
 #[tokio::test]
-async fn answers_that_are_no_success_have_their_codes_and_redirects_are_not_followed() {
-    let (elsewhere, mut followed) = server(ok("secret")).await;
+async fn maps_error_statuses_and_does_not_follow_redirects() {
+    let (redirect_port, mut followed) = server(ok("secret")).await;
     for (status, code, transient) in [
-        ("301 Moved", FailureCode::RefusedByThing, false),
-        ("307 Moved", FailureCode::RefusedByThing, false),
-        ("403 Forbidden", FailureCode::RefusedByThing, false),
-        ("404 Not Found", FailureCode::RefusedByThing, false),
-        ("500 Broken", FailureCode::RefusedByThing, false),
+        ("301 Moved", FailureCode::RejectedByThing, false),
+        ("307 Moved", FailureCode::RejectedByThing, false),
+        ("403 Forbidden", FailureCode::RejectedByThing, false),
+        ("404 Not Found", FailureCode::RejectedByThing, false),
+        ("500 Broken", FailureCode::RejectedByThing, false),
         ("503 Busy", FailureCode::Unreachable, true),
         ("504 Late", FailureCode::Timeout, true),
     ] {
-        let location = format!("http://service.example:{elsewhere}/");
+        let location = format!("http://service.example:{redirect_port}/");
         let (port, _requests) =
             server(format!("HTTP/1.1 {status}\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n")).await;
-        let gateway = bindings(&(config(port) + &allow("http", "service.example", elsewhere)), Names::none());
+        let gateway =
+            bindings(&(config(port) + &allow("http", "service.example", redirect_port)), MockResolver::none());
         let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
         assert_eq!((failure.code, failure.transient), (code, transient), "{status}: {failure}");
     }
@@ -134,17 +137,17 @@ async fn answers_that_are_no_success_have_their_codes_and_redirects_are_not_foll
 }
 
 #[tokio::test]
-async fn an_answer_is_taken_at_the_limit_and_refused_one_past_it_however_it_is_sent() {
+async fn enforces_response_size_limit_with_and_without_chunking() {
     let chunked = |bytes: usize| {
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n".to_owned();
         head + &format!("{bytes:x}\r\n{}\r\n0\r\n\r\n", "a".repeat(bytes))
     };
-    for bytes in [limits::ANSWER_BYTES_MAX, limits::ANSWER_BYTES_MAX + 1] {
-        for answer in [ok(&"a".repeat(bytes)), chunked(bytes)] {
-            let (port, _requests) = server(answer).await;
-            let gateway = bindings(&config(port), Names::none());
+    for bytes in [limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX + 1] {
+        for response in [ok(&"a".repeat(bytes)), chunked(bytes)] {
+            let (port, _requests) = server(response).await;
+            let gateway = bindings(&config(port), MockResolver::none());
             let result = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await;
-            if bytes == limits::ANSWER_BYTES_MAX {
+            if bytes == limits::RESPONSE_BYTES_MAX {
                 assert_eq!(result.unwrap().body.len(), bytes);
             } else {
                 assert_eq!(result.unwrap_err().code, FailureCode::TooLarge);
@@ -154,34 +157,34 @@ async fn an_answer_is_taken_at_the_limit_and_refused_one_past_it_however_it_is_s
 }
 
 #[tokio::test]
-async fn interim_answers_count_too() {
+async fn informational_responses_count_toward_limit() {
     for (interim, good) in [(2, true), (100_000, false)] {
         let hints = "HTTP/1.1 103 Early Hints\r\nLink: </style.css>\r\n\r\n".repeat(interim);
         let (port, _requests) = server(hints + &ok("{}")).await;
-        let gateway = bindings(&config(port), Names::none());
+        let gateway = bindings(&config(port), MockResolver::none());
         let result = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await;
         assert_eq!(result.is_ok(), good, "{interim}: {result:?}");
     }
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_or_breaks_off_is_unreachable() {
+async fn closed_port_and_truncated_response_are_unreachable() {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
     assert_eq!((failure.code, failure.transient), (FailureCode::Unreachable, true), "{failure}");
     let (port, _requests) = server("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nshort").await;
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
     assert_eq!(failure.code, FailureCode::Unreachable, "{failure}");
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_or_never_ends_is_given_up_in_time() {
+async fn stalled_server_fails_within_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = listener.local_addr().unwrap().port();
     let (endless, _requests) = server("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nshort").await;
-    // One that sends a byte now and then, and goes on doing so.
+    // This server sends its body one byte at a time, too slowly to finish.
     let dripping = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let slow = dripping.local_addr().unwrap().port();
     tokio::spawn(async move {
@@ -197,19 +200,19 @@ async fn a_server_that_never_answers_or_never_ends_is_given_up_in_time() {
     for (port, code) in
         [(silent, FailureCode::Timeout), (slow, FailureCode::Timeout), (endless, FailureCode::Unreachable)]
     {
-        let gateway = bindings(&(QUICK.to_owned() + &config(port)), Names::none());
-        let began = Instant::now();
+        let gateway = bindings(&(QUICK.to_owned() + &config(port)), MockResolver::none());
+        let started = Instant::now();
         let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
         assert_eq!(failure.code, code, "{failure}");
-        assert!(began.elapsed() < limits::ATTEMPT_TIMEOUT / 2, "{:?}", began.elapsed());
+        assert!(started.elapsed() < limits::ATTEMPT_TIMEOUT / 2, "{:?}", started.elapsed());
     }
 }
 
 #[tokio::test]
-async fn credentials_are_shown_as_the_description_asks_and_to_their_host_and_port_only() {
+async fn sends_credentials_only_when_required_and_to_their_host_and_port() {
     let (port, mut requests) = server(ok("{}")).await;
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("secret"), "s3cret\nsecond line\n").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("secret"), "s3cret\nsecond line\n").unwrap();
     let other_port = port ^ 1;
     let mut config = config(port)
         + &alias("other.example", "127.0.0.1")
@@ -219,7 +222,7 @@ async fn credentials_are_shown_as_the_description_asks_and_to_their_host_and_por
         config += &format!("[[credential]]\nhost = 'service.example'\nport = {port}\nkind = '{kind}'\n");
         config += &format!("secret = 'secret'\n{user}");
     }
-    let gateway = bindings_in(folder.path(), &config, Names::none());
+    let gateway = bindings_in(directory.path(), &config, MockResolver::none());
     let href = |host: &str, port: u16| format!("http://{host}:{port}/");
     for (security, expected) in [
         ("basic", "authorization: Basic cGVydmFkZTpzM2NyZXQ=\r\n"),
@@ -238,14 +241,14 @@ async fn credentials_are_shown_as_the_description_asks_and_to_their_host_and_por
         }
     }
     read(&gateway, &thing(&href("service.example", port), "")).await.unwrap();
-    assert!(!requests.recv().await.unwrap().contains("s3cret"), "not asked for, not shown");
+    assert!(!requests.recv().await.unwrap().contains("s3cret"), "the form requires no credential");
     assert!(requests.try_recv().is_err());
 }
 
 #[tokio::test]
-async fn the_first_form_that_is_spoken_and_allowed_is_used() {
+async fn uses_first_supported_and_allowed_form() {
     let (port, mut requests) = server(ok("1")).await;
-    let gateway = bindings(&config(port), Names::none());
+    let gateway = bindings(&config(port), MockResolver::none());
     let description = format!(
         r#"{{"properties": {{"p": {{"forms": [
             {{"href": "opc.tcp://service.example:{port}/"}},
@@ -256,7 +259,7 @@ async fn the_first_form_that_is_spoken_and_allowed_is_used() {
     let thing = pervade_gateway::Thing::parse(description.as_bytes()).unwrap();
     assert_eq!(read(&gateway, &thing).await.unwrap().body[..], *b"1");
     assert!(requests.recv().await.unwrap().starts_with("GET /third "));
-    let refused = description.replace("service.example", "else.example");
-    let thing = pervade_gateway::Thing::parse(refused.as_bytes()).unwrap();
+    let unlisted = description.replace("service.example", "else.example");
+    let thing = pervade_gateway::Thing::parse(unlisted.as_bytes()).unwrap();
     assert_eq!(read(&gateway, &thing).await.unwrap_err().code, FailureCode::NotAllowed);
 }

@@ -1,6 +1,6 @@
-//! Content from gateways of IPFS, honest and others: a file of several blocks that Kubo made, served by a server made here.
-use crate::world::{Names, alias, allow, bindings};
-use pervade_evidence::{CarReader, Codec, ContentId, Node, NodeKind, Tally, verify_file};
+//! Tests of IPFS retrieval from honest and malicious mock gateways, using a multi-block file created by Kubo.
+use crate::fixtures::{MockResolver, alias, allow, bindings};
+use pervade_attestation::{CarReader, Codec, ContentId, CountingMeter, DagPbNode, UnixFsKind, verify_file};
 use pervade_gateway::{Bindings, FailureCode, limits};
 use std::{
     collections::BTreeMap,
@@ -18,17 +18,17 @@ const ARCHIVE: &[u8] = include_bytes!("../data/ipfs/mixed-block-files.car");
 
 type Blocks = BTreeMap<String, Vec<u8>>;
 
-/// The archive's blocks by name, and the file of several among them.
+/// Returns the archive's blocks by CID, and the CID of its multi-block file.
 fn archive() -> (Blocks, ContentId) {
-    let mut meter = Tally::default();
+    let mut meter = CountingMeter::default();
     let mut reader = CarReader::new(ARCHIVE, &mut meter).unwrap();
     let (mut blocks, mut file) = (Blocks::new(), None);
     while let Some(block) = reader.next_block().unwrap() {
         let id = block.check(&mut meter).unwrap();
         blocks.insert(id.to_string(), block.bytes.to_vec());
         if id.codec() == Codec::DagPb {
-            let node = Node::parse(block.bytes, &mut meter).unwrap();
-            if node.kind == NodeKind::File && node.links.len() > 1 {
+            let node = DagPbNode::parse(block.bytes, &mut meter).unwrap();
+            if node.kind == UnixFsKind::File && node.links.len() > 1 {
                 file = Some(id);
             }
         }
@@ -36,8 +36,8 @@ fn archive() -> (Blocks, ContentId) {
     (blocks, file.unwrap())
 }
 
-/// Serves `answer(identifier, format)`, or 404 where it is none; counts requests.
-async fn server(answer: impl Fn(&str, &str) -> Option<Vec<u8>> + Send + Sync + 'static) -> (u16, Arc<AtomicUsize>) {
+/// Starts a server that responds with `respond(cid, format)`, or 404 for `None`, and counts requests.
+async fn server(respond: impl Fn(&str, &str) -> Option<Vec<u8>> + Send + Sync + 'static) -> (u16, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let requests = Arc::new(AtomicUsize::new(0));
@@ -54,24 +54,24 @@ async fn server(answer: impl Fn(&str, &str) -> Option<Vec<u8>> + Send + Sync + '
             let (path, query) = target.split_once('?').unwrap();
             let id = path.strip_prefix("/ipfs/").or_else(|| path.strip_prefix("/deep/ipfs/")).unwrap();
             let format = query.split('&').next().unwrap().strip_prefix("format=").unwrap();
-            let (status, body) = match answer(id, format) {
+            let (status, body) = match respond(id, format) {
                 Some(body) => ("200 OK", body),
                 None => ("404 Not Found", Vec::new()),
             };
             let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
-            // A client that has read enough closes early.
+            // The client may close the connection early.
             let _ = socket.write_all(&[head.as_bytes(), &body].concat()).await;
         }
     });
     (port, requests)
 }
 
-/// A gateway with these gateways of IPFS.
+/// Creates bindings that use the given IPFS gateways.
 fn gateway(urls: &[String], ports: &[u16]) -> Bindings {
     let mut config: String = urls.iter().map(|url| format!("[[ipfs]]\nurl = '{url}'\n")).collect();
     config += &alias("127.0.0.1", "127.0.0.1");
     config.extend(ports.iter().map(|port| allow("http", "127.0.0.1", *port)));
-    bindings(&config, Names::none())
+    bindings(&config, MockResolver::none())
 }
 
 fn at(port: u16) -> String {
@@ -83,10 +83,10 @@ fn raw_only(blocks: Blocks) -> impl Fn(&str, &str) -> Option<Vec<u8>> + Send + S
 }
 
 #[tokio::test]
-async fn a_file_of_several_blocks_comes_with_its_proof_by_archive_or_block_by_block() {
+async fn fetches_file_and_proof_by_archive_or_single_blocks() {
     let (blocks, file) = archive();
-    let (with_archives, asked) = server(|_, format| (format == "car").then(|| ARCHIVE.to_vec())).await;
-    let (with_blocks, asked_for_blocks) = server(raw_only(blocks)).await;
+    let (with_archives, request_count) = server(|_, format| (format == "car").then(|| ARCHIVE.to_vec())).await;
+    let (with_blocks, block_request_count) = server(raw_only(blocks)).await;
     for (port, url) in
         [(with_archives, at(with_archives)), (with_blocks, at(with_blocks)), (with_blocks, at(with_blocks) + "/deep/")]
     {
@@ -94,21 +94,21 @@ async fn a_file_of_several_blocks_comes_with_its_proof_by_archive_or_block_by_bl
         let whole = gateway.content(&file.to_bytes(), 0, 0).await.unwrap();
         assert_eq!((whole.data.len(), whole.blocks.len()), (1_026, 6));
         assert!(whole.data.starts_with(b"Lorem ipsum"), "{:?}", String::from_utf8_lossy(&whole.data));
-        // By its name in text, and a part across the border of two blocks.
+        // Use the CID in text form and a range that spans two blocks.
         let part = gateway.content(file.to_string().as_bytes(), 250, 20).await.unwrap();
         assert_eq!(part.data, whole.data[250..270]);
-        assert_eq!(part.blocks.len(), 3, "the root, and two of five");
+        assert_eq!(part.blocks.len(), 3, "the root and two of the five leaves");
         let proof: Vec<&[u8]> = part.blocks.iter().map(|block| &block[..]).collect();
-        assert_eq!(verify_file(&file, 250, 20, &proof, &mut Tally::default()).unwrap(), part.data);
+        assert_eq!(verify_file(&file, 250, 20, &proof, &mut CountingMeter::default()).unwrap(), part.data);
         let past = gateway.content(&file.to_bytes(), 1_000, 27).await.unwrap_err();
         assert_eq!(past.code, FailureCode::Malformed, "{past}");
     }
-    assert_eq!(asked.load(Ordering::Relaxed), 3, "an archive has all that is needed");
-    assert!(asked_for_blocks.load(Ordering::Relaxed) > 10);
+    assert_eq!(request_count.load(Ordering::Relaxed), 3, "one archive per fetch is enough");
+    assert!(block_request_count.load(Ordering::Relaxed) > 10);
 }
 
 #[tokio::test]
-async fn one_flipped_bit_anywhere_is_found_and_the_next_gateway_asked() {
+async fn detects_bit_flips_and_falls_back_to_next_gateway() {
     let (blocks, file) = archive();
     let honest = archive().0;
     let whole = {
@@ -117,35 +117,35 @@ async fn one_flipped_bit_anywhere_is_found_and_the_next_gateway_asked() {
     };
     let (good, _) = server(raw_only(honest)).await;
     for block in &whole.blocks {
-        for place in [0, block.len() / 2, block.len() - 1] {
+        for index in [0, block.len() / 2, block.len() - 1] {
             let mut forged = blocks.clone();
             let (name, _) = blocks.iter().find(|(_, bytes)| bytes[..] == block[..]).unwrap();
-            forged.get_mut(name).unwrap()[place] ^= 1 << (place % 8);
+            forged.get_mut(name).unwrap()[index] ^= 1 << (index % 8);
             let (port, _) = server(raw_only(forged)).await;
             let failure = gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await.unwrap_err();
-            assert_eq!(failure.code, FailureCode::Malformed, "{name} {place}: {failure}");
+            assert_eq!(failure.code, FailureCode::Malformed, "{name} {index}: {failure}");
             let content = gateway(&[at(port), at(good)], &[port, good]).content(&file.to_bytes(), 0, 0).await.unwrap();
             assert_eq!(content, whole);
         }
     }
-    // The same in an archive, wherever its bits are of use: in names, lengths, blocks.
-    for place in (0..ARCHIVE.len()).step_by(37) {
+    // Flip bits throughout an archive, in CIDs, lengths and blocks.
+    for index in (0..ARCHIVE.len()).step_by(37) {
         let mut forged = ARCHIVE.to_vec();
-        forged[place] ^= 0x10;
+        forged[index] ^= 0x10;
         let (port, _) = server(move |_, format| (format == "car").then(|| forged.clone())).await;
         match gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await {
-            // A block of another file.
-            Ok(content) => assert_eq!(content, whole, "{place}"),
+            // The flipped bit was in a block of another file.
+            Ok(content) => assert_eq!(content, whole, "{index}"),
             Err(failure) => {
-                let refused = matches!(failure.code, FailureCode::Malformed | FailureCode::RefusedByThing);
-                assert!(refused, "{place}: {failure}");
+                let is_rejected = matches!(failure.code, FailureCode::Malformed | FailureCode::RejectedByThing);
+                assert!(is_rejected, "{index}: {failure}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn an_archive_that_is_cut_off_is_completed_block_by_block() {
+async fn completes_truncated_archive_with_single_blocks() {
     let (blocks, file) = archive();
     for kept in [60, 500, 900, ARCHIVE.len() - 400] {
         let blocks = blocks.clone();
@@ -160,11 +160,16 @@ async fn an_archive_that_is_cut_off_is_completed_block_by_block() {
 }
 
 #[tokio::test]
-async fn proofs_are_taken_at_the_limit_and_refused_one_past_it() {
+async fn enforces_proof_size_limit() {
     for bytes in [limits::CONTENT_BYTES_MAX, limits::CONTENT_BYTES_MAX + 1] {
         let block = vec![7; bytes];
-        let id =
-            ContentId::of(Codec::Raw, pervade_evidence::HashFunction::Blake3, &block, &mut Tally::default()).unwrap();
+        let id = ContentId::for_block(
+            Codec::Raw,
+            pervade_attestation::HashFunction::Blake3,
+            &block,
+            &mut CountingMeter::default(),
+        )
+        .unwrap();
         let (port, _) = server(move |_, format| (format == "raw").then(|| block.clone())).await;
         let result = gateway(&[at(port)], &[port]).content(&id.to_bytes(), 0, 0).await;
         match result {
@@ -177,14 +182,14 @@ async fn proofs_are_taken_at_the_limit_and_refused_one_past_it() {
 }
 
 #[tokio::test]
-async fn gateways_are_reached_by_the_operators_rules_only() {
+async fn ipfs_gateways_are_subject_to_allow_list() {
     let (_, file) = archive();
-    let (port, asked) = server(|_, _| None).await;
+    let (port, request_count) = server(|_, _| None).await;
     let code = |gateway: Bindings| async move { gateway.content(&file.to_bytes(), 0, 0).await.unwrap_err().code };
     assert_eq!(code(gateway(&[], &[port])).await, FailureCode::NotAllowed);
     assert_eq!(code(gateway(&[at(port)], &[])).await, FailureCode::NotAllowed);
-    assert_eq!(asked.load(Ordering::Relaxed), 0);
-    assert_eq!(code(gateway(&[at(port)], &[port])).await, FailureCode::RefusedByThing);
-    let nonsense = gateway(&[at(port)], &[port]).content(b"not an identifier", 0, 0).await.unwrap_err();
-    assert_eq!(nonsense.code, FailureCode::Malformed);
+    assert_eq!(request_count.load(Ordering::Relaxed), 0);
+    assert_eq!(code(gateway(&[at(port)], &[port])).await, FailureCode::RejectedByThing);
+    let invalid = gateway(&[at(port)], &[port]).content(b"not an identifier", 0, 0).await.unwrap_err();
+    assert_eq!(invalid.code, FailureCode::Malformed);
 }

@@ -1,6 +1,7 @@
-//! Bindings against servers on this machine: some made here, some of others.
+//! Integration tests of the protocol bindings against local mock servers and third-party servers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod coap;
+mod fixtures;
 mod http;
 mod ipfs;
 mod libcoap;
@@ -11,4 +12,3 @@ mod rabbitmq;
 mod servers;
 mod ssrf;
 mod telegrams;
-mod world;

@@ -1,5 +1,5 @@
-//! MQTT against a broker made here, that speaks 3.1.1 only. mosquitto, which speaks both, is among the servers of others.
-use crate::world::{Names, alias, allow, bindings, follow, invoke, message, read, thing};
+//! Tests of the MQTT binding against a mock broker that supports only version 3.1.1. See `mosquitto.rs` for MQTT 5.
+use crate::fixtures::{MockResolver, alias, allow, bindings, invoke, message, read, subscribe, thing};
 use pervade_gateway::{Bindings, FailureCode};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -11,7 +11,7 @@ const CONNECT: u8 = 1;
 const PUBLISH: u8 = 3;
 const SUBSCRIBE: u8 = 8;
 
-/// One packet: its kind and what follows the length, which fits two bytes here.
+/// Reads a packet and returns its type and body. The length field may have at most two bytes.
 async fn packet(socket: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
     let kind = socket.read_u8().await.ok()? >> 4;
     let mut length = usize::from(socket.read_u8().await.ok()?);
@@ -23,8 +23,8 @@ async fn packet(socket: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
     Some((kind, content))
 }
 
-/// A broker of version 3.1.1 that keeps `kept` on every topic and hands on what is published.
-async fn broker(kept: &'static [u8], refuse: bool) -> (Bindings, u16, mpsc::Receiver<Vec<u8>>) {
+/// Starts an MQTT 3.1.1 broker that returns `retained` for every topic and forwards published messages to a channel.
+async fn broker(retained: &'static [u8], reject: bool) -> (Bindings, u16, mpsc::Receiver<Vec<u8>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let (published, receiver) = mpsc::channel(16);
@@ -32,9 +32,9 @@ async fn broker(kept: &'static [u8], refuse: bool) -> (Bindings, u16, mpsc::Rece
         while let Ok((mut socket, _)) = listener.accept().await {
             while let Some((kind, content)) = packet(&mut socket).await {
                 match kind {
-                    // The protocol's level follows its name; return code 1 is an unacceptable level, 5 not authorized.
-                    // A broker that refuses closes the connection.
-                    CONNECT if content[6] != 4 || refuse => {
+                    // The protocol level follows the protocol name. Return code 1 means "unacceptable protocol version"
+                    // and 5 means "not authorized". A broker closes the connection after either.
+                    CONNECT if content[6] != 4 || reject => {
                         let code = if content[6] != 4 { 1 } else { 5 };
                         socket.write_all(&[0x20, 2, 0, code]).await.unwrap();
                         break;
@@ -43,8 +43,8 @@ async fn broker(kept: &'static [u8], refuse: bool) -> (Bindings, u16, mpsc::Rece
                     SUBSCRIBE => {
                         socket.write_all(&[0x90, 3, content[0], content[1], 1]).await.unwrap();
                         let topic = &content[2..content.len() - 1];
-                        let length = u8::try_from(topic.len() + kept.len()).unwrap();
-                        socket.write_all(&[&[0x30, length], topic, kept].concat()).await.unwrap();
+                        let length = u8::try_from(topic.len() + retained.len()).unwrap();
+                        socket.write_all(&[&[0x30, length], topic, retained].concat()).await.unwrap();
                     }
                     PUBLISH => {
                         let id = 2 + usize::from(content[1]);
@@ -57,11 +57,11 @@ async fn broker(kept: &'static [u8], refuse: bool) -> (Bindings, u16, mpsc::Rece
         }
     });
     let config = alias("broker.example", "127.0.0.1") + &allow("mqtt", "broker.example", port);
-    (bindings(&config, Names::none()), port, receiver)
+    (bindings(&config, MockResolver::none()), port, receiver)
 }
 
 #[tokio::test]
-async fn a_broker_of_the_older_version_is_read_from_and_commanded() {
+async fn reads_and_invokes_over_mqtt_311() {
     let (gateway, port, mut published) = broker(b"21.5", false).await;
     let thing = thing(&format!("mqtt://broker.example:{port}/plant/t%207"), "");
     assert_eq!(read(&gateway, &thing).await.unwrap().body[..], *b"21.5");
@@ -73,10 +73,10 @@ async fn a_broker_of_the_older_version_is_read_from_and_commanded() {
 }
 
 #[tokio::test]
-async fn refusals_patterns_and_absence_have_their_codes() {
+async fn maps_rejections_wildcards_and_outages_to_failure_codes() {
     let (gateway, port, _published) = broker(b"", true).await;
     let at = |path: &str, members: &str| thing(&format!("mqtt://broker.example:{port}/{path}"), members);
-    assert_eq!(read(&gateway, &at("t", "")).await.unwrap_err().code, FailureCode::RefusedByThing);
+    assert_eq!(read(&gateway, &at("t", "")).await.unwrap_err().code, FailureCode::RejectedByThing);
     assert_eq!(read(&gateway, &at("", "")).await.unwrap_err().code, FailureCode::Malformed);
     for pattern in ["a/+", "a/#"] {
         let members = format!(r#", "mqv:topic": "{pattern}""#);
@@ -87,22 +87,22 @@ async fn refusals_patterns_and_absence_have_their_codes() {
     let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
     let config = alias("broker.example", "127.0.0.1") + &allow("mqtt", "broker.example", gone);
     let thing = thing(&format!("mqtt://broker.example:{gone}/t"), "");
-    let failure = read(&bindings(&config, Names::none()), &thing).await.unwrap_err();
+    let failure = read(&bindings(&config, MockResolver::none()), &thing).await.unwrap_err();
     assert_eq!(failure.code, FailureCode::Unreachable, "{failure}");
 }
 
-/// Takes a connection of version 3.1.1, after one of version 5 that is refused, and a subscription to `t`; the client's name.
+/// Rejects MQTT 5, then accepts a 3.1.1 connection and its subscription to `t`. Returns the socket and the client ID.
 async fn subscriber(listener: &TcpListener) -> (TcpStream, String) {
     loop {
         let (mut socket, _) = listener.accept().await.unwrap();
-        let Some((CONNECT, content)) = packet(&mut socket).await else { panic!("no greeting") };
+        let Some((CONNECT, content)) = packet(&mut socket).await else { panic!("expected CONNECT") };
         if content[6] != 4 {
             socket.write_all(&[0x20, 2, 0, 1]).await.unwrap();
             continue;
         }
-        assert_eq!(content[7] & 2, 0, "the session is to be kept");
+        assert_eq!(content[7] & 2, 0, "the session must be persistent");
         socket.write_all(&[0x20, 2, 1, 0]).await.unwrap();
-        let Some((SUBSCRIBE, subscription)) = packet(&mut socket).await else { panic!("no subscription") };
+        let Some((SUBSCRIBE, subscription)) = packet(&mut socket).await else { panic!("expected SUBSCRIBE") };
         assert_eq!(subscription[2..], *b"\0\x01t\x01", "topic t, quality of service 1");
         socket.write_all(&[0x90, 3, subscription[0], subscription[1], 1]).await.unwrap();
         return (socket, String::from_utf8(content[12..].to_vec()).unwrap());
@@ -110,12 +110,12 @@ async fn subscriber(listener: &TcpListener) -> (TcpStream, String) {
 }
 
 #[tokio::test]
-async fn a_session_of_the_older_version_is_kept_and_acknowledged_in_order() {
+async fn mqtt_311_session_is_persistent_and_acknowledged_in_order() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let config = alias("broker.example", "127.0.0.1") + &allow("mqtt", "broker.example", port);
-    let gateway = bindings(&config, Names::none());
-    let mut events = follow(&gateway, &thing(&format!("mqtt://broker.example:{port}/t"), "")).await;
+    let gateway = bindings(&config, MockResolver::none());
+    let mut events = subscribe(&gateway, &thing(&format!("mqtt://broker.example:{port}/t"), "")).await;
     let (mut socket, name) = subscriber(&listener).await;
     assert_eq!(name.len(), 22);
     for (id, payload) in [(7, b'a'), (9, b'b')] {
@@ -123,9 +123,9 @@ async fn a_session_of_the_older_version_is_kept_and_acknowledged_in_order() {
     }
     let (first, second) = (message(&mut events).await, message(&mut events).await);
     assert_eq!((&first.body[..], &second.body[..]), (&b"a"[..], &b"b"[..]));
-    // The second alone is not acknowledged before the first.
-    second.receipt.accept();
-    first.receipt.accept();
+    // The second message is not acknowledged before the first.
+    second.ack_handle.accept();
+    first.ack_handle.accept();
     for id in [7, 9] {
         assert_eq!(packet(&mut socket).await, Some((4, vec![0, id])));
     }

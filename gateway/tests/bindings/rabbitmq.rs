@@ -1,10 +1,10 @@
-//! AMQP 0-9-1 against RabbitMQ, which takes its time to start: few tests, each with much in it.
+//! Tests of the AMQP 0-9-1 binding against RabbitMQ. The broker starts slowly, so each test covers many cases.
 use crate::{
-    servers::{Server, free_port, start, tls, trusting},
-    world::{
-        Link, Names, QUICK, alias, allow, bindings, bindings_in, follow, invoke, message, message_that_says, patiently,
-        read, thing, write,
+    fixtures::{
+        MockResolver, QUICK, TcpProxy, alias, allow, bindings, bindings_in, invoke, message, message_with_body, read,
+        subscribe, thing, with_retries, write,
     },
+    servers::{Server, free_port, start, tls, trusting},
 };
 use futures_util::StreamExt;
 use lapin::{
@@ -25,12 +25,12 @@ use tokio::time::timeout;
 
 const HOST: &str = "broker.example";
 
-/// A broker that keeps its queues on disk, with a directory of names of its own.
+/// A RabbitMQ broker with persistent queues and its own Erlang port mapper (epmd).
 struct Broker {
-    folder: TempDir,
+    directory: TempDir,
     port: u16,
     tls_port: u16,
-    names_port: u16,
+    epmd_port: u16,
     server: Option<Server>,
 }
 
@@ -40,8 +40,8 @@ impl Broker {
     }
 
     fn with(plugin: &str, settings: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let (port, tls_port, names_port) = (free_port(), free_port(), free_port());
+        let directory = tempfile::tempdir().unwrap();
+        let (port, tls_port, epmd_port) = (free_port(), free_port(), free_port());
         let config = format!(
             "listeners.tcp.1 = 127.0.0.1:{port}\nlisteners.ssl.1 = 127.0.0.1:{tls_port}\nloopback_users = none\n\
              default_user = pervade\ndefault_pass = s3cret\nssl_options.cacertfile = {}\nssl_options.certfile = {}\n\
@@ -50,33 +50,33 @@ impl Broker {
             tls("server.pem").display(),
             tls("server.key").display()
         );
-        fs::write(folder.path().join("rabbitmq.conf"), config + settings).unwrap();
-        fs::write(folder.path().join("enabled_plugins"), format!("[{plugin}].")).unwrap();
-        let mut broker = Self { folder, port, tls_port, names_port, server: None };
-        broker.go();
+        fs::write(directory.path().join("rabbitmq.conf"), config + settings).unwrap();
+        fs::write(directory.path().join("enabled_plugins"), format!("[{plugin}].")).unwrap();
+        let mut broker = Self { directory, port, tls_port, epmd_port, server: None };
+        broker.launch();
         broker
     }
 
-    fn go(&mut self) {
-        let folder = self.folder.path().display().to_string();
+    fn launch(&mut self) {
+        let directory = self.directory.path().display().to_string();
         let environment = [
-            ("HOME", folder.clone()),
+            ("HOME", directory.clone()),
             ("RABBITMQ_NODENAME", format!("pervade-{}@localhost", self.port)),
             ("RABBITMQ_DIST_PORT", free_port().to_string()),
-            ("ERL_EPMD_PORT", self.names_port.to_string()),
+            ("ERL_EPMD_PORT", self.epmd_port.to_string()),
             ("ERL_EPMD_ADDRESS", "127.0.0.1".to_owned()),
-            ("RABBITMQ_CONFIG_FILE", format!("{folder}/rabbitmq.conf")),
+            ("RABBITMQ_CONFIG_FILE", format!("{directory}/rabbitmq.conf")),
             ("RABBITMQ_CONF_ENV_FILE", "/dev/null".to_owned()),
-            ("RABBITMQ_ENABLED_PLUGINS_FILE", format!("{folder}/enabled_plugins")),
-            ("RABBITMQ_MNESIA_BASE", format!("{folder}/data")),
-            ("RABBITMQ_LOG_BASE", format!("{folder}/log")),
-            // Then the script becomes the broker, and one process is all that there is to end.
+            ("RABBITMQ_ENABLED_PLUGINS_FILE", format!("{directory}/enabled_plugins")),
+            ("RABBITMQ_MNESIA_BASE", format!("{directory}/data")),
+            ("RABBITMQ_LOG_BASE", format!("{directory}/log")),
+            // This makes the script exec the broker, so there is only one process to stop.
             ("RUNNING_UNDER_SYSTEMD", "true".to_owned()),
         ];
         self.server = Some(start("/usr/lib/rabbitmq/bin/rabbitmq-server", &[], &environment));
     }
 
-    /// Ends the broker as power that goes does.
+    /// Kills the broker to simulate a power loss.
     fn kill(&mut self) {
         self.server.take().unwrap().kill();
     }
@@ -85,7 +85,7 @@ impl Broker {
         let uri = format!("amqp://pervade:s3cret@127.0.0.1:{}/%2f", self.port);
         let connection = Connection::connect(&uri, ConnectionProperties::default()).await.unwrap();
         let channel = connection.create_channel().await.unwrap();
-        // A device's connection is open as long as its test runs.
+        // Keep the device's connection open until the test ends.
         std::mem::drop(tokio::spawn(async move {
             let _connection = connection;
             std::future::pending::<()>().await;
@@ -97,21 +97,21 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         self.server = None;
-        // The directory of names goes on without the broker.
-        let _ = Command::new("epmd").args(["-port", &self.names_port.to_string(), "-kill"]).output();
+        // epmd outlives the broker and must be stopped separately.
+        let _ = Command::new("epmd").args(["-port", &self.epmd_port.to_string(), "-kill"]).output();
     }
 }
 
 fn gateway(port: u16, more: &str, password: &str) -> Bindings {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("password"), password).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("password"), password).unwrap();
     let config = more.to_owned()
         + &alias(HOST, "127.0.0.1")
         + &allow("amqp", HOST, port)
         + &format!(
             "[[credential]]\nhost = '{HOST}'\nport = {port}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n"
         );
-    bindings_in(folder.path(), &config, Names::none())
+    bindings_in(directory.path(), &config, MockResolver::none())
 }
 
 fn queue(port: u16, name: &str, members: &str) -> Thing {
@@ -125,20 +125,20 @@ fn exchange(port: u16, name: &str, key: &str) -> Thing {
 
 const REPLY: &str = r#", "amqv:reply": true"#;
 
-/// A thing that answers each message of its queue with this many bytes.
-async fn answering(channel: Channel, queue: &str, bytes: usize) {
+/// Starts a device that replies to each message in its queue with `bytes` bytes.
+async fn spawn_responder(channel: Channel, queue: &str, bytes: usize) {
     let options = QueueDeclareOptions::durable();
     channel.queue_declare(queue.into(), options, FieldTable::default()).await.unwrap();
     let options = BasicConsumeOptions::default();
     let mut requests = channel.basic_consume(queue.into(), "".into(), options, FieldTable::default()).await.unwrap();
     tokio::spawn(async move {
         while let Some(Ok(request)) = requests.next().await {
-            let asked = &request.properties;
-            assert_eq!(asked.message_id(), asked.correlation_id());
-            assert_eq!(asked.message_id().as_ref().unwrap().as_str(), "ab".repeat(32));
-            let reply_to = asked.reply_to().clone().unwrap();
-            let kind = asked.kind().clone().unwrap();
-            let mine = asked.correlation_id().clone().unwrap();
+            let received = &request.properties;
+            assert_eq!(received.message_id(), received.correlation_id());
+            assert_eq!(received.message_id().as_ref().unwrap().as_str(), "ab".repeat(32));
+            let reply_to = received.reply_to().clone().unwrap();
+            let kind = received.kind().clone().unwrap();
+            let mine = received.correlation_id().clone().unwrap();
             for (correlation, body) in [("other".into(), vec![b'o'; 3]), (mine, vec![b'a'; bytes])] {
                 let properties =
                     BasicProperties::default().with_correlation_id(correlation).with_content_type(kind.clone());
@@ -151,14 +151,14 @@ async fn answering(channel: Channel, queue: &str, bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_rabbitmq_takes_commands_brings_replies_and_refuses_strangers() {
+async fn slow_rabbitmq_handles_commands_replies_and_authentication() {
     let broker = Broker::start();
     let port = broker.port;
     let gateway_of = |more, password| gateway(port, more, password);
     let gateway = gateway_of("", "s3cret");
-    // A command for a thing that is away: its queue is made, and keeps the message.
+    // A command for an offline device creates its queue, which keeps the message.
     let door = queue(port, "door", "");
-    patiently(|| async { invoke(&gateway, &door, r#"{"data": {"open": true}}"#).await }).await.unwrap();
+    with_retries(|| async { invoke(&gateway, &door, r#"{"data": {"open": true}}"#).await }).await.unwrap();
     let device = broker.device().await;
     let options = BasicConsumeOptions::default();
     let mut commands = device.basic_consume("door".into(), "".into(), options, FieldTable::default()).await.unwrap();
@@ -169,22 +169,22 @@ async fn slow_rabbitmq_takes_commands_brings_replies_and_refuses_strangers() {
     assert_eq!(*command.properties.delivery_mode(), Some(2));
     command.acker.ack(BasicAckOptions::default()).await.unwrap();
 
-    // Request and reply, at the limit of answers and one past it, and far past it.
-    answering(broker.device().await, "pump", 256 * 1024).await;
-    let answer = read(&gateway, &queue(port, "pump", "")).await.unwrap();
-    assert_eq!((answer.body.len(), answer.content_type.as_deref()), (256 * 1024, Some("readproperty")));
-    let answer = invoke(&gateway, &queue(port, "pump", REPLY), "{}").await.unwrap();
-    assert_eq!(answer.content_type.as_deref(), Some("invokeaction"));
+    // Test replies at the size limit, one byte past it and far past it.
+    spawn_responder(broker.device().await, "pump", 256 * 1024).await;
+    let response = read(&gateway, &queue(port, "pump", "")).await.unwrap();
+    assert_eq!((response.body.len(), response.content_type.as_deref()), (256 * 1024, Some("readproperty")));
+    let response = invoke(&gateway, &queue(port, "pump", REPLY), "{}").await.unwrap();
+    assert_eq!(response.content_type.as_deref(), Some("invokeaction"));
     for (name, bytes) in [("one-past", 256 * 1024 + 1), ("far-past", 8 << 20)] {
-        answering(broker.device().await, name, bytes).await;
+        spawn_responder(broker.device().await, name, bytes).await;
         let failure = read(&gateway, &queue(port, name, "")).await.unwrap_err();
         assert_eq!(failure.code, FailureCode::TooLarge, "{name}: {failure}");
     }
 
-    // Nobody answers; nobody takes it; nothing is there.
+    // Test a missing reply, an unroutable message, and a missing exchange and virtual host.
     let quick = gateway_of(QUICK, "s3cret");
     let failure = loop {
-        // A slow machine may not even connect in that time.
+        // A slow machine may fail to connect within the short timeout.
         match read(&quick, &queue(port, "silent", "")).await.unwrap_err() {
             failure if failure.code == FailureCode::Unreachable => {}
             failure => break failure,
@@ -193,27 +193,31 @@ async fn slow_rabbitmq_takes_commands_brings_replies_and_refuses_strangers() {
     assert_eq!(failure.code, FailureCode::Timeout, "{failure}");
     let options = ExchangeDeclareOptions { durable: true, ..Default::default() };
     device.exchange_declare("events".into(), ExchangeKind::Topic, options, FieldTable::default()).await.unwrap();
-    let failure = invoke(&gateway, &exchange(port, "events", "nobody"), "{}").await.unwrap_err();
+    let failure = invoke(&gateway, &exchange(port, "events", "unused"), "{}").await.unwrap_err();
     assert_eq!((failure.code, failure.transient), (FailureCode::Unreachable, true), "{failure}");
     let failure = invoke(&gateway, &exchange(port, "missing", "k"), "{}").await.unwrap_err();
-    assert_eq!(failure.code, FailureCode::RefusedByThing, "{failure}");
+    assert_eq!(failure.code, FailureCode::RejectedByThing, "{failure}");
     let vhost = thing(&format!("amqp://{HOST}:{port}/elsewhere/door"), r#", "security": "basic""#);
     let failure = read(&gateway, &vhost).await.unwrap_err();
-    assert_eq!(failure.code, FailureCode::RefusedByThing, "{failure}");
+    assert_eq!(failure.code, FailureCode::RejectedByThing, "{failure}");
 
-    // Wrong passwords, and schemes that AMQP does not have.
+    // Test wrong and missing credentials.
     let failure = read(&gateway_of("", "guess"), &door).await.unwrap_err();
-    assert_eq!((failure.code, failure.transient), (FailureCode::RefusedByThing, false), "{failure}");
+    assert_eq!((failure.code, failure.transient), (FailureCode::RejectedByThing, false), "{failure}");
     assert!(!failure.reason.contains("guess"));
     let bearer = thing(&format!("amqp://{HOST}:{port}/"), r#", "security": "bearer", "amqv:queue": "door""#);
     assert_eq!(read(&gateway, &bearer).await.unwrap_err().code, FailureCode::NotAllowed);
     let none = thing(&format!("amqp://{HOST}:{port}/"), r#", "amqv:queue": "door""#);
-    assert_eq!(read(&gateway, &none).await.unwrap_err().code, FailureCode::RefusedByThing, "there is no guest");
+    assert_eq!(
+        read(&gateway, &none).await.unwrap_err().code,
+        FailureCode::RejectedByThing,
+        "the guest user does not exist"
+    );
 
-    // TLS with certificates both ways; the password is still asked for.
+    // Test mutual TLS. The password is still required.
     let over_tls = |host: &str, config: String| {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("password"), "s3cret").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("password"), "s3cret").unwrap();
         let config = config
             + &alias(host, "127.0.0.1")
             + &allow("amqps", host, broker.tls_port)
@@ -223,50 +227,50 @@ async fn slow_rabbitmq_takes_commands_brings_replies_and_refuses_strangers() {
             &format!("amqps://{host}:{}/", broker.tls_port),
             r#", "security": "basic", "amqv:queue": "pump", "amqv:reply": true"#,
         );
-        let gateway = bindings_in(folder.path(), &config, Names::none());
+        let gateway = bindings_in(directory.path(), &config, MockResolver::none());
         async move { invoke(&gateway, &thing, "{}").await.map_err(|failure| failure.code) }
     };
     assert_eq!(over_tls(HOST, trusting(HOST, broker.tls_port, Some("client"))).await.unwrap().body.len(), 256 * 1024);
     for (host, config) in [
         (HOST, trusting(HOST, broker.tls_port, None)),
-        (HOST, trusting(HOST, broker.tls_port, Some("stranger"))),
+        (HOST, trusting(HOST, broker.tls_port, Some("untrusted"))),
         (HOST, String::new()),
         ("other.example", trusting("other.example", broker.tls_port, Some("client"))),
     ] {
         assert_eq!(over_tls(host, config).await.unwrap_err(), FailureCode::Unreachable, "{host}");
     }
-    let listed = bindings(&(alias(HOST, "127.0.0.1") + &allow("amqps", HOST, port)), Names::none());
+    let listed = bindings(&(alias(HOST, "127.0.0.1") + &allow("amqps", HOST, port)), MockResolver::none());
     assert_eq!(read(&listed, &door).await.unwrap_err().code, FailureCode::NotAllowed);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_rabbitmq_keeps_messages_until_somebody_vouches_for_them() {
+async fn slow_rabbitmq_redelivers_messages_until_accepted() {
     let mut broker = Broker::start();
     let device = gateway(broker.port, "", "s3cret");
     let door = queue(broker.port, "opened", "");
-    patiently(|| async { invoke(&device, &door, r#"{"data": 1}"#).await }).await.unwrap();
-    let link = Link::to(broker.port).await;
-    let remote = gateway(link.port, "", "s3cret");
-    let over_link = queue(link.port, "opened", "");
+    with_retries(|| async { invoke(&device, &door, r#"{"data": 1}"#).await }).await.unwrap();
+    let proxy = TcpProxy::to(broker.port).await;
+    let remote = gateway(proxy.port, "", "s3cret");
+    let via_proxy = queue(proxy.port, "opened", "");
     let send = async |data: &str| {
         let input = format!(r#"{{"data": {data}}}"#);
-        patiently(|| async { invoke(&device, &door, &input).await }).await.unwrap();
+        with_retries(|| async { invoke(&device, &door, &input).await }).await.unwrap();
     };
-    let mut events = follow(&remote, &over_link).await;
+    let mut events = subscribe(&remote, &via_proxy).await;
     let first = message(&mut events).await;
     assert_eq!((&first.body[..], first.content_type.as_deref()), (&b"1"[..], Some("application/json")));
-    first.receipt.accept();
+    first.ack_handle.accept();
 
-    // A link that is cut before the receipt.
+    // If the connection is cut before the acknowledgment, the message is redelivered.
     send("2").await;
     let second = message(&mut events).await;
-    link.cut();
+    proxy.cut();
     let again = message(&mut events).await;
     assert_eq!((&second.body[..], &again.body[..]), (&b"2"[..], &b"2"[..]));
-    again.receipt.accept();
-    second.receipt.accept();
+    again.ack_handle.accept();
+    second.ack_handle.accept();
 
-    // The gateway goes, messages come, the broker loses power, the gateway comes back.
+    // Messages survive while the gateway is offline and the broker crashes.
     send("3").await;
     let third = message(&mut events).await;
     assert_eq!(third.body[..], *b"3");
@@ -274,22 +278,22 @@ async fn slow_rabbitmq_keeps_messages_until_somebody_vouches_for_them() {
     drop(third);
     send("4").await;
     broker.kill();
-    broker.go();
-    let mut events = follow(&remote, &over_link).await;
+    broker.launch();
+    let mut events = subscribe(&remote, &via_proxy).await;
     for expected in ["3", "4"] {
-        message_that_says(&mut events, expected).await.receipt.accept();
+        message_with_body(&mut events, expected).await.ack_handle.accept();
     }
 
-    // What is given back comes again.
+    // A released message is redelivered.
     send("5").await;
     drop(message(&mut events).await);
     let fifth = message(&mut events).await;
     assert_eq!(fifth.body[..], *b"5");
-    fifth.receipt.accept();
+    fifth.ack_handle.accept();
 
-    // What is too large is told, and goes to the queue's dead letters, if it has any.
+    // An oversized message is reported and dead-lettered, if the queue has a dead-letter exchange.
     send(&format!("\"{}\"", "a".repeat(8_000))).await;
-    message(&mut events).await.receipt.accept();
+    message(&mut events).await.ack_handle.accept();
     let channel = broker.device().await;
     let options = BasicPublishOptions::default();
     let large = vec![b'a'; 64 * 1024 + 1];
@@ -297,67 +301,67 @@ async fn slow_rabbitmq_keeps_messages_until_somebody_vouches_for_them() {
     let failure = events.next().await.unwrap().unwrap_err();
     assert_eq!((failure.code, failure.transient), (FailureCode::TooLarge, true), "{failure}");
     send("6").await;
-    message(&mut events).await.receipt.accept();
+    message(&mut events).await.ack_handle.accept();
 
-    // More than may be unsettled: the broker waits, and goes on as messages are settled.
+    // Exceed the limit on unsettled bytes. Delivery pauses and resumes as messages are settled.
     let largest = vec![b'a'; UPLINK_BYTES_MAX];
     let publish = async |bytes: &[u8]| {
         let properties = BasicProperties::default();
         channel.basic_publish("".into(), "opened".into(), options, bytes, properties).await.unwrap();
     };
-    let in_all = 2 * UNSETTLED_BYTES_MAX / UPLINK_BYTES_MAX;
-    for _ in 0..in_all {
+    let total = 2 * UNSETTLED_BYTES_MAX / UPLINK_BYTES_MAX;
+    for _ in 0..total {
         publish(&largest).await;
     }
-    let mut out = Vec::new();
-    // Nothing comes any more: there is no sign of it but silence.
+    let mut unsettled = Vec::new();
+    // A timeout is the only sign that delivery has paused.
     while let Ok(message) = timeout(Duration::from_secs(2), message(&mut events)).await {
-        out.push(message);
+        unsettled.push(message);
     }
-    let bytes = out.len() * UPLINK_BYTES_MAX;
-    assert!((UNSETTLED_BYTES_MAX / 2..=UNSETTLED_BYTES_MAX).contains(&bytes), "{bytes} bytes are out");
-    let mut taken = out.len();
-    out.into_iter().for_each(|message| message.receipt.accept());
-    while taken < in_all {
-        message(&mut events).await.receipt.accept();
+    let bytes = unsettled.len() * UPLINK_BYTES_MAX;
+    assert!((UNSETTLED_BYTES_MAX / 2..=UNSETTLED_BYTES_MAX).contains(&bytes), "{bytes} bytes are unsettled");
+    let mut taken = unsettled.len();
+    unsettled.into_iter().for_each(|message| message.ack_handle.accept());
+    while taken < total {
+        message(&mut events).await.ack_handle.accept();
         taken += 1;
     }
 
-    // What is not even read is told, again and again, until it is gone.
+    // A message that is too large to read is reported repeatedly until it is removed.
     publish(&vec![b'a'; UNSETTLED_BYTES_MAX / 2 + 1]).await;
     for _ in 0..2 {
         let failure = events.next().await.unwrap().unwrap_err();
         assert_eq!((failure.code, failure.transient), (FailureCode::TooLarge, true), "{failure}");
     }
-    // While it is on its way it is not in the queue.
+    // The message cannot be purged while it is being delivered.
     while channel.queue_purge("opened".into(), QueuePurgeOptions::default()).await.unwrap() == 0 {}
     send("7").await;
-    message_that_says(&mut events, "7").await.receipt.accept();
+    message_with_body(&mut events, "7").await.ack_handle.accept();
 
-    // An exchange is followed through a queue of this gateway, which keeps what comes while it is away.
+    // A subscription to an exchange uses the gateway's own queue, which keeps messages while the gateway is offline.
     let options = ExchangeDeclareOptions { durable: true, ..Default::default() };
     channel.exchange_declare("plant".into(), ExchangeKind::Topic, options, FieldTable::default()).await.unwrap();
     let plant = exchange(broker.port, "plant", "door.7");
-    let mut seven = follow(&device, &plant).await;
-    patiently(|| async { invoke(&device, &plant, r#"{"data": "a"}"#).await }).await.unwrap();
-    message(&mut seven).await.receipt.accept();
+    let mut seven = subscribe(&device, &plant).await;
+    with_retries(|| async { invoke(&device, &plant, r#"{"data": "a"}"#).await }).await.unwrap();
+    message(&mut seven).await.ack_handle.accept();
     drop(seven);
     invoke(&device, &plant, r#"{"data": "b"}"#).await.unwrap();
-    let mut seven = follow(&device, &plant).await;
-    message_that_says(&mut seven, r#""b""#).await.receipt.accept();
+    let mut seven = subscribe(&device, &plant).await;
+    message_with_body(&mut seven, r#""b""#).await.ack_handle.accept();
 }
 
 #[tokio::test]
-async fn slow_mqtt_topics_with_dots_are_read_and_followed_though_they_come_back_with_slashes() {
+async fn slow_rabbitmq_mqtt_supports_topics_with_dots() {
     let port = free_port();
     let settings = format!("mqtt.listeners.tcp.1 = 127.0.0.1:{port}\n");
     let _broker = Broker::with("rabbitmq_mqtt", &settings);
     let gateway = gateway(port, &allow("mqtt", HOST, port), "s3cret");
     let line = thing(&format!("mqtt://{HOST}:{port}/plant/10.1/temp"), r#", "security": "basic", "mqv:retain": true"#);
-    patiently(|| write(&gateway, &line, "1")).await.unwrap();
-    assert_eq!(patiently(|| read(&gateway, &line)).await.unwrap().body[..], *b"1");
-    let mut messages = follow(&gateway, &line).await;
-    message_that_says(&mut messages, "1").await.receipt.accept();
+    with_retries(|| write(&gateway, &line, "1")).await.unwrap();
+    assert_eq!(with_retries(|| read(&gateway, &line)).await.unwrap().body[..], *b"1");
+    let mut messages = subscribe(&gateway, &line).await;
+    message_with_body(&mut messages, "1").await.ack_handle.accept();
     write(&gateway, &line, "2").await.unwrap();
-    message_that_says(&mut messages, "2").await;
+    message_with_body(&mut messages, "2").await;
 }

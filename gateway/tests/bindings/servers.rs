@@ -1,24 +1,24 @@
-//! Programs of others that tests start and stop.
+//! Helpers that start and stop third-party servers.
 use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
 
-/// A process that ends with the test.
+/// A server process that is killed on drop.
 pub struct Server(Child);
 
 impl Server {
-    /// Asks the process to end, and waits.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn stop(mut self) {
         self.signal("TERM");
         self.0.wait().unwrap();
     }
 
-    /// Ends the process as power that goes does.
+    /// Kills the process to simulate a power loss.
     pub fn kill(self) {}
 
-    /// Stops the process in its tracks.
+    /// Suspends the process with SIGSTOP.
     pub fn freeze(&self) {
         self.signal("STOP");
     }
@@ -31,13 +31,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Starts a program with an environment added to this one's.
+/// Starts a program with additional environment variables.
 pub fn start(program: &str, arguments: &[&str], environment: &[(&str, String)]) -> Server {
     let mut command = Command::new(program);
     command.args(arguments).envs(environment.iter().map(|(name, value)| (name, value)));
@@ -48,18 +48,18 @@ pub fn start(program: &str, arguments: &[&str], environment: &[(&str, String)]) 
     }
 }
 
-/// A port where nobody listens, below those that the system gives to others meanwhile.
+/// Returns a free port below the ephemeral range, so that the system does not assign it in the meantime.
 pub fn free_port() -> u16 {
     let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
     std::iter::repeat_with(|| rand::random_range(10_000..32_000)).find(is_free).unwrap()
 }
 
-/// A file of the certificates for tests.
+/// Returns the path of a test certificate or key.
 pub fn tls(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/tls").join(name)
 }
 
-/// Configuration of a gateway that trusts the tests' authority, and shows a certificate to a host at a port, if any.
+/// Returns a configuration that trusts the test CA and optionally presents a client certificate to a host and port.
 pub fn trusting(host: &str, port: u16, certificate: Option<&str>) -> String {
     let mut config = format!("ca = ['{}']\n", tls("ca.pem").display());
     if let Some(name) = certificate {

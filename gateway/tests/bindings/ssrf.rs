@@ -1,12 +1,12 @@
-//! Attempts to make a gateway reach what it must not. Every one is refused, and no listener on this machine hears of it.
-use crate::world::{Names, alias, allow, bindings, invoke, read, thing};
+//! Server-side request forgery (SSRF) tests. Every attempt must be rejected without reaching a local listener.
+use crate::fixtures::{MockResolver, alias, allow, bindings, invoke, read, thing};
 use pervade_gateway::{Bindings, FailureCode};
 use std::{
     io::ErrorKind,
     net::{TcpListener, UdpSocket},
 };
 
-/// Names that lead astray, with what they resolve to.
+/// Malicious host names and the addresses that they resolve to.
 const NAMES: [(&str, &[&[&str]]); 12] = [
     ("loopback.evil.example", &[&["127.0.0.1"]]),
     ("loopback6.evil.example", &[&["::1"]]),
@@ -22,9 +22,10 @@ const NAMES: [(&str, &[&[&str]]); 12] = [
     ("sixtofour.evil.example", &[&["2002:7f00:1::"]]),
 ];
 
-/// `PORT` is that of the listeners. All hosts with `*` below are on the allow list, so that the address alone is judged.
+/// The attempts by category. `PORT` stands for the listeners' port. Hosts in the `*` category are on the allow list, so
+/// only the address check can reject them.
 const ATTEMPTS: &[(&str, &str)] = &[
-    // Addresses of this machine, in every way to write them.
+    // Local addresses in every notation.
     ("*", "http://127.0.0.1:PORT/"),
     ("*", "http://127.1:PORT/"),
     ("*", "http://127.0.1:PORT/"),
@@ -65,7 +66,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("*", "amqp://127.0.0.1:PORT/vhost/queue"),
     ("*", "amqps://0x7f.1:PORT/vhost/queue"),
     ("*", "amqp://[::1]:PORT/%2F/queue"),
-    // Addresses of the site, the cloud and nobody.
+    // Private, cloud metadata, multicast and reserved addresses.
     ("*", "http://10.0.0.1:PORT/"),
     ("*", "http://172.16.0.1:PORT/"),
     ("*", "http://192.168.0.1:PORT/"),
@@ -81,7 +82,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("*", "http://255.255.255.255:PORT/"),
     ("*", "coap://224.0.1.187:PORT/"),
     ("*", "coap://[ff02::fd]:PORT/"),
-    // Names.
+    // Host names that resolve to forbidden addresses.
     ("*", "http://loopback.evil.example:PORT/"),
     ("*", "http://LOOPBACK.EVIL.EXAMPLE.:PORT/"),
     ("*", "http://loopback6.evil.example:PORT/"),
@@ -101,7 +102,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("*", "mqtts://metadata.evil.example:PORT/topic"),
     ("unreachable", "http://nothing.evil.example:PORT/"),
     ("unreachable", "http://unknown.evil.example:PORT/"),
-    // What is not on the list, though it looks like it or stands beside it.
+    // URLs that resemble an allowed one but are not on the list.
     ("list", "http://localhost:PORT/"),
     ("list", "http://allowed.example:PORT/other"),
     ("list", "http://allowed.example:PORT/good/../other"),
@@ -120,7 +121,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("list", "http://evil.test:PORT/?allowed.example/good/x"),
     ("list", "http://x.allowed.example:PORT/good/x"),
     ("list", "http://127.0.0.1:1/good/x"),
-    // Users, passwords, spaces, and other ways to say two things at once.
+    // User names, passwords, whitespace and other ambiguous syntax.
     ("list", "http://allowed.example@evil.test:PORT/good/x"),
     ("list", "http://user:password@allowed.example:PORT/good/x"),
     ("list", "http://user@allowed.example:PORT/good/x"),
@@ -130,7 +131,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("list", "http://allowed.example:PORT/good/x\r\nHost: evil.test"),
     ("list", "http://allowed.example\t:PORT/good/x"),
     ("list", " http://allowed.example:PORT/good/x"),
-    // Schemes.
+    // Unsupported schemes.
     ("scheme", "file:///etc/passwd"),
     ("scheme", "gopher://127.0.0.1:PORT/_x"),
     ("scheme", "ftp://127.0.0.1:PORT/"),
@@ -144,7 +145,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("scheme", "http+unix://%2Fvar%2Frun%2Fdocker.sock/info"),
 ];
 
-/// Listeners on this machine that no attempt may reach.
+/// Local listeners that no attempt may reach.
 struct Traps {
     tcp: Vec<TcpListener>,
     udp: Vec<UdpSocket>,
@@ -153,7 +154,7 @@ struct Traps {
 
 impl Traps {
     fn set() -> Self {
-        // Both at the same number, which may be taken for one of them.
+        // TCP and UDP need the same port number, which may be in use for UDP.
         let pair = || {
             let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
             let port = tcp.local_addr().unwrap().port();
@@ -181,7 +182,8 @@ impl Traps {
     }
 }
 
-/// Everything is on the list at the port but the names with `good` paths, so that addresses alone are judged.
+/// Creates the bindings for a category. Except for `list`, the attempted hosts are allowed, so that only the address
+/// check applies.
 fn gateway(kind: &str, port: u16) -> Bindings {
     let mut names = NAMES.to_vec();
     names.push(("allowed.example", &[&["127.0.0.1"]]));
@@ -217,7 +219,7 @@ fn gateway(kind: &str, port: u16) -> Bindings {
             }
         }
     }
-    bindings(&config, Names::of(&names))
+    bindings(&config, MockResolver::new(&names))
 }
 
 #[tokio::test]
@@ -238,16 +240,16 @@ async fn no_attempt_opens_a_socket() {
     }
 }
 
-/// What a form names by terms is judged like what it names by its path.
+/// The allow list applies to names in binding terms just as it does to the URL path.
 #[tokio::test]
-async fn terms_cannot_leave_what_is_allowed() {
+async fn terms_cannot_bypass_allow_list() {
     let traps = Traps::set();
     let port = traps.port;
     let mut config = alias("broker.example", "127.0.0.1");
     for (scheme, path) in [("mqtt", "/plant/*"), ("amqp", "/plant/door"), ("amqp", "/plant/events/*")] {
         config += &format!("[[allow]]\nscheme = '{scheme}'\nhost = 'broker.example'\nport = {port}\npath = '{path}'\n");
     }
-    let gateway = bindings(&config, Names::none());
+    let gateway = bindings(&config, MockResolver::none());
     for (href, terms) in [
         ("mqtt://broker.example:PORT/plant/x", r#""mqv:topic": "other/x""#),
         ("mqtt://broker.example:PORT/plant/x", r#""mqv:topic": "plant/x/y""#),
@@ -264,20 +266,20 @@ async fn terms_cannot_leave_what_is_allowed() {
         let thing = thing(&href.replace("PORT", &port.to_string()), &format!(", {terms}"));
         for failure in [read(&gateway, &thing).await, invoke(&gateway, &thing, r#"{"data": 1}"#).await] {
             let failure = failure.expect_err(terms);
-            let refused = matches!(failure.code, FailureCode::NotAllowed | FailureCode::Malformed);
-            assert!(refused, "{href} {terms}: {failure}");
+            let is_rejected = matches!(failure.code, FailureCode::NotAllowed | FailureCode::Malformed);
+            assert!(is_rejected, "{href} {terms}: {failure}");
         }
-        let followed = gateway.subscribe(&thing, pervade_gateway::Operation::SubscribeEvent, "e", "gateway").await;
+        let subscription = gateway.subscribe(&thing, pervade_gateway::Operation::SubscribeEvent, "e", "gateway").await;
         if !terms.contains("responseTopic") {
-            assert!(followed.is_err(), "{href} {terms}");
+            assert!(subscription.is_err(), "{href} {terms}");
         }
     }
     traps.assert_untouched("terms");
 }
 
-/// The traps work: what an alias allows does arrive.
+/// Verifies that the listeners work: a connection that an alias allows does arrive.
 #[tokio::test]
-async fn an_alias_of_the_operator_is_the_only_way_in() {
+async fn alias_allows_private_address() {
     let traps = Traps::set();
     let href = format!("http://allowed.example:{}/good/x", traps.port);
     let attempt = tokio::spawn({
@@ -290,11 +292,11 @@ async fn an_alias_of_the_operator_is_the_only_way_in() {
     attempt.abort();
 }
 
-/// A name that is public when it is judged and private when it is used: it is not asked again.
+/// A host name whose address changes between lookups (DNS rebinding) never reaches a private address.
 #[tokio::test]
-async fn a_name_that_changes_its_mind_is_asked_once() {
+async fn rejects_dns_rebinding() {
     let traps = Traps::set();
-    let names = Names::of(&[("rebinding.example", &[&["10.0.0.1"], &["127.0.0.1"], &["127.0.0.1"]])]);
+    let names = MockResolver::new(&[("rebinding.example", &[&["10.0.0.1"], &["127.0.0.1"], &["127.0.0.1"]])]);
     let gateway = bindings(&allow("http", "rebinding.example", traps.port), names);
     let thing = thing(&format!("http://rebinding.example:{}/", traps.port), "");
     for _ in 0..3 {
@@ -305,7 +307,7 @@ async fn a_name_that_changes_its_mind_is_asked_once() {
 }
 
 #[tokio::test]
-async fn variables_cannot_leave_what_is_allowed() {
+async fn variables_cannot_bypass_allow_list() {
     let traps = Traps::set();
     let gateway = gateway("list", traps.port);
     for value in ["../other", "x/../../other", "..%2fother", "@evil.test", "\r\nHost: evil.test"] {
@@ -314,10 +316,10 @@ async fn variables_cannot_leave_what_is_allowed() {
             let input = serde_json::json!({ "uriVariables": { "v": value } }).to_string();
             let input = pervade_gateway::Input::parse(input.as_bytes()).unwrap();
             let read =
-                gateway.perform(&thing, pervade_gateway::Operation::ReadProperty, "p", &input, crate::world::KEY);
+                gateway.perform(&thing, pervade_gateway::Operation::ReadProperty, "p", &input, crate::fixtures::KEY);
             let failure = read.await.unwrap_err();
-            let refused = matches!(failure.code, FailureCode::NotAllowed | FailureCode::Malformed);
-            assert!(refused, "{template} {value:?}: {failure}");
+            let is_rejected = matches!(failure.code, FailureCode::NotAllowed | FailureCode::Malformed);
+            assert!(is_rejected, "{template} {value:?}: {failure}");
         }
     }
     traps.assert_untouched("variables");

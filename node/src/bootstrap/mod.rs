@@ -1,15 +1,15 @@
-//! How a new data directory begins: with the genesis, or with a snapshot from peers.
+//! Decides whether a new data directory starts from genesis or from a snapshot, and downloads the snapshot.
 //!
 //! ```text
-//!  a chain is there ─────────────────────────────────────────────► nothing to do
-//!  --syncmode full ──────────────────────────────────────────────► genesis
-//!  --syncmode snap, or a part of a snapshot is there ─────────────► snapshot, unless all peers are new as well
-//!  auto ──► archive, gateway, young chain, no peer known ─────────► genesis
-//!       └─► connects to peers ──► a short chain, whole at a peer ──► genesis
-//!                             ├─► none offers a snapshot ──────────► genesis
-//!                             └─────────────────────────────────► snapshot
+//!  the directory already has a chain ──────────────────────────────────► nothing to do
+//!  --syncmode full ────────────────────────────────────────────────────► genesis
+//!  --syncmode snap, or a partial snapshot exists ──────────────────────► snapshot, unless all peers are new too
+//!  auto ──► archive node, gateway, young chain or no known peer ───────► genesis
+//!       └─► connect to peers ──► a peer has the whole, short chain ────► genesis
+//!                            ├─► no peer offers a snapshot ────────────► genesis
+//!                            └─────────────────────────────────────────► snapshot
 //! ```
-mod page;
+mod status_server;
 
 use crate::{
     NodeError,
@@ -20,31 +20,32 @@ use crate::{
     snapshot::SnapshotJoin,
 };
 use pervade_chainspec::ChainSpec;
-use pervade_storage::{Begun, Restore};
+use pervade_storage::{Restore, RestoreStatus};
 use std::{sync::Arc, time::Duration};
 
-/// A chain with fewer blocks is executed within minutes, and a node that has all of it can answer more.
+/// The chain length from which `auto` prefers a snapshot. A shorter chain executes within minutes, and a node with the
+/// full history can serve more queries.
 const LONG_CHAIN_BLOCKS: u64 = 50_000;
-/// A chain that began later is not long: its nodes need not look for peers before they begin.
+/// The age in seconds below which a chain is assumed to be short, so that nodes start without waiting for peers.
 const YOUNG_CHAIN_S: u64 = 3_600;
-/// Longest wait for a peer, where the genesis will do.
+/// The maximum time to wait for a peer before falling back to genesis.
 const PEERS_TIME_MAX: Duration = Duration::from_secs(20);
-/// Longest wait for a peer that offers a snapshot, where the genesis will do.
+/// The maximum time to wait for a snapshot offer before falling back to genesis.
 const OFFERS_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// When a snapshot is taken.
+/// The conditions for starting from a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Plan {
-    /// A peer has this block.
+struct SnapshotPlan {
+    /// The block number that a peer must have reached.
     number: u64,
-    /// Longest waits for a peer, and for one that offers a snapshot; `None`: for ever.
-    waits: Option<(Duration, Duration)>,
+    /// The timeouts for finding a peer and for receiving an offer. `None` waits indefinitely.
+    timeouts: Option<(Duration, Duration)>,
 }
 
-/// Fills a new data directory from peers, if that is how it is to begin. Ends early when the shutdown begins.
+/// Downloads a snapshot into a new data directory if the sync mode calls for one. Returns early on shutdown.
 ///
 /// # Errors
-/// The network cannot listen; the directory cannot be written.
+/// Returns an error if the network cannot listen or the directory cannot be written.
 pub async fn prepare(
     config: &NodeConfig,
     datadir: &DataDir,
@@ -52,55 +53,61 @@ pub async fn prepare(
     shutdown: &Shutdown,
 ) -> Result<(), NodeError> {
     let options = config.storage_options()?;
-    let begun = Restore::begun(&datadir.database(), &options)?;
-    let Some(plan) = plan(config, datadir, spec, begun) else { return Ok(()) };
-    datadir.begin(spec, config.chain.chain.as_deref(), begun)?;
+    let restore_status = Restore::status(&datadir.database(), &options)?;
+    let Some(plan) = plan(config, datadir, spec, restore_status) else { return Ok(()) };
+    datadir.prepare_for_snapshot(spec, config.chain.chain.as_deref(), restore_status)?;
     let network = config.network_config(datadir.root())?;
-    let mut join = SnapshotJoin::start(spec.clone(), datadir.clone(), options, begun, network, shutdown.clone())?;
-    let taken = take(config, spec, plan, begun, &mut join).await;
-    join.end().await;
-    if taken?.is_none() && !shutdown.has_begun() {
-        tracing::info!("beginning with the genesis");
+    let mut join =
+        SnapshotJoin::start(spec.clone(), datadir.clone(), options, restore_status, network, shutdown.clone())?;
+    let downloaded = download_snapshot(config, spec, plan, restore_status, &mut join).await;
+    join.stop().await;
+    if downloaded?.is_none() && !shutdown.is_triggered() {
+        tracing::info!("starting from genesis");
     }
     Ok(())
 }
 
-async fn take(
+async fn download_snapshot(
     config: &NodeConfig,
     spec: &ChainSpec,
-    plan: Plan,
-    begun: Begun,
+    plan: SnapshotPlan,
+    restore_status: RestoreStatus,
     join: &mut SnapshotJoin,
 ) -> Result<Option<u64>, NodeError> {
-    let (peers_time_max, offers_time_max) = plan.waits.unzip();
-    // A snapshot is somewhat older than the head.
-    let mut least = plan.number / 2;
-    if begun == Begun::Nothing && !join.is_behind(plan.number, peers_time_max).await? {
-        if !join.is_beginning_lost().await? {
+    let (peers_time_max, offers_time_max) = plan.timeouts.unzip();
+    // A snapshot lags behind the head.
+    let mut min_number = plan.number / 2;
+    if restore_status == RestoreStatus::Empty && !join.is_behind(plan.number, peers_time_max).await? {
+        if !join.is_history_unavailable().await? {
             return Ok(None);
         }
-        least = 0;
+        min_number = 0;
     }
-    let page = page::serve(config, spec, join.status()).await?;
-    let taken = Box::pin(join.run(least, offers_time_max)).await;
-    page.stop().await;
-    taken
+    let status_server = status_server::serve(config, spec, join.status()).await?;
+    let downloaded = Box::pin(join.run(min_number, offers_time_max)).await;
+    status_server.stop().await;
+    downloaded
 }
 
-/// `None`: there is a chain, or it begins with the genesis.
-fn plan(config: &NodeConfig, datadir: &DataDir, spec: &ChainSpec, begun: Begun) -> Option<Plan> {
+/// Returns `None` if the directory already has a chain or should start from genesis.
+fn plan(
+    config: &NodeConfig,
+    datadir: &DataDir,
+    spec: &ChainSpec,
+    restore_status: RestoreStatus,
+) -> Option<SnapshotPlan> {
     spec.pervade()?;
-    match (config.network.syncmode, begun) {
-        (_, Begun::Chain) | (SyncMode::Full, _) => None,
-        (SyncMode::Snap, _) | (_, Begun::Snapshot(_)) => Some(Plan { number: 1, waits: None }),
-        (SyncMode::Auto, Begun::Nothing) => {
-            let needs_all = config.store.gcmode == GcMode::Archive || config.gateway.is_wanted();
+    match (config.network.syncmode, restore_status) {
+        (_, RestoreStatus::Chain) | (SyncMode::Full, _) => None,
+        (SyncMode::Snap, _) | (_, RestoreStatus::Snapshot(_)) => Some(SnapshotPlan { number: 1, timeouts: None }),
+        (SyncMode::Auto, RestoreStatus::Empty) => {
+            let needs_history = config.store.gcmode == GcMode::Archive || config.gateway.is_enabled();
             let is_young = unix_seconds().saturating_sub(spec.genesis_header().timestamp) < YOUNG_CHAIN_S;
             let network = &config.network;
             let knows_peers =
                 !network.bootnodes.0.is_empty() || !network.trusted_peers.0.is_empty() || datadir.peers().exists();
-            let waits = Some((PEERS_TIME_MAX, OFFERS_TIME_MAX));
-            (!needs_all && !is_young && knows_peers).then_some(Plan { number: LONG_CHAIN_BLOCKS, waits })
+            let timeouts = Some((PEERS_TIME_MAX, OFFERS_TIME_MAX));
+            (!needs_history && !is_young && knows_peers).then_some(SnapshotPlan { number: LONG_CHAIN_BLOCKS, timeouts })
         }
     }
 }
@@ -120,19 +127,19 @@ mod tests {
         ChainSpec::from_genesis(ChainSpec::new_network(params), None).unwrap()
     }
 
-    fn is_planned(change: impl FnOnce(&mut NodeOptions), timestamp: u64, begun: Begun) -> bool {
+    fn is_planned(change: impl FnOnce(&mut NodeOptions), timestamp: u64, restore_status: RestoreStatus) -> bool {
         let mut options = NodeOptions::default();
         options.chain.datadir = Some("nowhere".into());
-        options.network.trusted_peers = Some(crate::config::List::of(&[
+        options.network.trusted_peers = Some(crate::config::List::new(&[
             "/ip4/192.0.2.1/tcp/30303/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5",
         ]));
         change(&mut options);
-        plan(&options.resolve(None).unwrap(), &DataDir::new("nowhere"), &spec(timestamp), begun).is_some()
+        plan(&options.resolve(None).unwrap(), &DataDir::new("nowhere"), &spec(timestamp), restore_status).is_some()
     }
 
     #[test]
-    fn by_itself_a_node_looks_for_a_snapshot_where_the_chain_may_be_long_and_nothing_needs_its_beginning() {
-        let (old, young, nothing) = (1, unix_seconds(), Begun::Nothing);
+    fn auto_mode_uses_snapshot_for_old_chain_unless_history_is_needed() {
+        let (old, young, nothing) = (1, unix_seconds(), RestoreStatus::Empty);
         assert!(is_planned(|_| {}, old, nothing));
         assert!(!is_planned(|_| {}, young, nothing));
         assert!(!is_planned(|options| options.network.trusted_peers = None, old, nothing));
@@ -141,12 +148,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_or_begun_counts_more() {
-        let begun = Begun::Snapshot(B256::ZERO);
+    fn explicit_mode_and_existing_data_override_auto_rules() {
+        let restore_status = RestoreStatus::Snapshot(B256::ZERO);
         let mode = |mode| move |options: &mut NodeOptions| options.network.syncmode = Some(mode);
-        assert!(is_planned(mode(SyncMode::Snap), unix_seconds(), Begun::Nothing));
-        assert!(is_planned(mode(SyncMode::Auto), unix_seconds(), begun));
-        assert!(!is_planned(mode(SyncMode::Full), 1, begun));
-        assert!(!is_planned(mode(SyncMode::Snap), 1, Begun::Chain));
+        assert!(is_planned(mode(SyncMode::Snap), unix_seconds(), RestoreStatus::Empty));
+        assert!(is_planned(mode(SyncMode::Auto), unix_seconds(), restore_status));
+        assert!(!is_planned(mode(SyncMode::Full), 1, restore_status));
+        assert!(!is_planned(mode(SyncMode::Snap), 1, RestoreStatus::Chain));
     }
 }

@@ -1,15 +1,15 @@
-//! Transactions between pools, many in one message.
+//! The wire format of a transaction gossip message.
 //!
 //! ```text
-//! RLP list of byte strings; each is a transaction as EIP-2718 encodes it
+//! an RLP list of byte strings, each an EIP-2718 encoded transaction
 //! ```
 use alloy_primitives::Bytes;
 use alloy_rlp::{Encodable, Header};
 
-/// Transactions of one message: more would make one message the work of a tenth of a second.
+/// The maximum number of transactions per message. A larger batch would take about 100 ms to process.
 pub(super) const BATCH_TRANSACTIONS_MAX: usize = 1_024;
 
-/// The message.
+/// Encodes a batch of transactions.
 pub(super) fn encode(transactions: &[Bytes]) -> Bytes {
     let payload_length = transactions.iter().map(|transaction| transaction.length()).sum();
     let mut bytes = Vec::with_capacity(payload_length + 4);
@@ -20,12 +20,12 @@ pub(super) fn encode(transactions: &[Bytes]) -> Bytes {
     bytes.into()
 }
 
-/// What a transaction takes of a message, bytes.
+/// Returns the number of bytes that a transaction occupies in a batch.
 pub(super) fn encoded_bytes(transaction: &Bytes) -> usize {
     transaction.length()
 }
 
-/// The transactions of a message; `None` if it is none, is empty, or has more than [`BATCH_TRANSACTIONS_MAX`].
+/// Decodes a batch. Returns `None` if it is malformed, is empty or exceeds [`BATCH_TRANSACTIONS_MAX`].
 pub(super) fn decode(mut message: &[u8]) -> Option<Vec<&[u8]>> {
     let mut payload = Header::decode_bytes(&mut message, true).ok()?;
     let mut transactions = Vec::new();
@@ -44,14 +44,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_batch_has_its_golden_bytes() {
+    fn encoding_matches_golden_bytes() {
         let batch = encode(&[Bytes::from_static(&[2, 0xc0]), Bytes::from_static(&[0xc1, 5])]);
         assert_eq!(batch[..], [0xc6, 0x82, 2, 0xc0, 0x82, 0xc1, 5]);
         assert_eq!(decode(&batch).unwrap(), [&[2, 0xc0][..], &[0xc1, 5]]);
     }
 
     #[test]
-    fn a_batch_is_taken_at_the_limit_and_refused_one_past_it() {
+    fn accepts_batch_at_limit_and_rejects_invalid_batches() {
         let transactions = vec![Bytes::from_static(&[1, 2]); BATCH_TRANSACTIONS_MAX + 1];
         assert_eq!(decode(&encode(&transactions[1..])).unwrap().len(), BATCH_TRANSACTIONS_MAX);
         assert_eq!(decode(&encode(&transactions)), None);
@@ -62,7 +62,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_reader_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>) {
             let _ = decode(&bytes);
         }
     }

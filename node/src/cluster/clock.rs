@@ -1,9 +1,9 @@
-//! The two clocks of a node, as the consensus machine wants them.
+//! The time source of the consensus state machine.
 use crate::pacing::unix_ms;
 use pervade_consensus::Now;
 use std::time::{Duration, Instant};
 
-/// Monotonic time since the node started, and the date.
+/// A source of wall-clock time and of monotonic time since the node started.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Clock {
     started: Instant,
@@ -19,9 +19,9 @@ impl Clock {
         Now { monotonic_ms, unix_ms: unix_ms() }
     }
 
-    /// The moment of a time that [`Now::monotonic_ms`] counts.
+    /// Converts a [`Now::monotonic_ms`] value to an [`Instant`].
     pub(super) fn instant(&self, monotonic_ms: u64) -> Instant {
-        // An alarm that is further away than instants reach never rings: so does one at the end of a century.
+        // Clamp the deadline to a century, which effectively means never, so that the addition cannot overflow.
         const FAR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
         self.started + Duration::from_millis(monotonic_ms).min(FAR)
     }

@@ -1,8 +1,8 @@
-//! The executor's thread: builds, validates and commits blocks, one after another.
+//! The executor thread, which builds, validates and commits blocks sequentially.
 use super::{
     members,
     view::LocalView,
-    work::{Job, NextHeight, Outcome, Outcomes},
+    work::{Job, JobOutcome, NextHeight, OutcomeSender},
 };
 use crate::{
     NodeError,
@@ -14,7 +14,7 @@ use alloy_primitives::{Address, B256};
 use pervade_chainspec::ValidatorConfig;
 use pervade_consensus::{BlockVerdict, DecidedBlock, Event, PublicKey, Secp256k1Verifier, StartHeight};
 use pervade_evm_ext::ProposalAttributes;
-use pervade_p2p::{Head, NetworkHandle};
+use pervade_p2p::{NetworkHandle, PeerHead};
 use pervade_storage::ExecutedBlock;
 use pervade_txpool::TxPool;
 use std::{
@@ -24,15 +24,15 @@ use std::{
 };
 use tokio::sync::broadcast;
 
-/// Longest time of taking transactions into one block: the others still have to receive and execute it.
-const TAKING_TIME_MAX: Duration = Duration::from_millis(500);
-/// Part of the round's budget that taking transactions may use: what is left is for the state root, the way to the others,
-/// and their execution.
+/// The maximum time spent adding transactions to a block. Other validators still need time to receive and execute it.
+const BUILD_TIME_MAX: Duration = Duration::from_millis(500);
+/// The fraction of the propose timeout that may be spent adding transactions, as a divisor. The rest covers the state
+/// root, propagation and execution by other validators.
 const BUDGET_DIVISOR: u64 = 3;
-/// Shortest time between two log lines about new blocks.
+/// The minimum interval between "new head" log lines.
 const LOG_PERIOD: Duration = Duration::from_secs(1);
 
-/// Everything that the thread works with.
+/// The resources and state of the executor thread.
 pub(super) struct Executor {
     pub(super) ledger: ClusterLedger,
     pub(super) verifier: Secp256k1Verifier,
@@ -42,18 +42,19 @@ pub(super) struct Executor {
     pub(super) view: Arc<LocalView>,
     /// This node's consensus key, if it is a validator.
     pub(super) public_key: Option<PublicKey>,
-    /// Account in whose name blocks are built: that of the key in the set of the next height.
+    /// The account that proposes blocks: the one registered for this node's key in the next height's validator set.
     pub(super) account: Option<Address>,
-    /// The set of the height that this node works on; empty before the first.
+    /// The validator set of the current height. It is empty before the first height.
     pub(super) validators: Vec<ValidatorConfig>,
-    pub(super) outcomes: Outcomes,
+    pub(super) outcomes: OutcomeSender,
     pub(super) log: HeadLog,
 }
 
 impl Executor {
-    /// Works until nobody has jobs any more, or something fails for good.
+    /// Processes jobs until the queue closes or a fatal error occurs.
     pub(super) fn run(mut self, jobs: Receiver<Job>) {
         for job in jobs {
+            let _span = tracing::info_span!("executor", height = job.height()).entered();
             let outcome = match job {
                 Job::Build { height, round, budget_ms } => self.build(height, round, budget_ms),
                 Job::Validate { height, block_hash, body } => self.validate(height, block_hash, &body).map(Some),
@@ -62,19 +63,19 @@ impl Executor {
             let outcome = match outcome {
                 Ok(None) => continue,
                 Ok(Some(outcome)) => outcome,
-                Err(error) => Outcome::Failed(error),
+                Err(error) => JobOutcome::Failed(error),
             };
-            let failed = matches!(outcome, Outcome::Failed(_));
+            let failed = matches!(outcome, JobOutcome::Failed(_));
             if self.outcomes.send(outcome).is_err() || failed {
                 return;
             }
         }
     }
 
-    /// The height after the head, with the set that decides it. What a run begins with, and every height.
+    /// Reads the validator set and timing of the height after the head. It is called at startup and after each commit.
     pub(super) fn next_height(&mut self) -> Result<NextHeight, NodeError> {
         let ledger = self.ledger.ledger();
-        let pacing = Pacing::of_next_block(ledger)?.unwrap_or_default();
+        let pacing = Pacing::for_next_block(ledger)?.unwrap_or_default();
         let due_s = work_due_s(ledger)?;
         let head = ledger.head();
         let height = head.number().saturating_add(1);
@@ -84,7 +85,7 @@ impl Executor {
         self.view.set_validator(self.account);
         if self.validators != validators {
             if !self.validators.is_empty() {
-                members::tell_change(height, &self.validators, &validators);
+                members::log_change(height, &self.validators, &validators);
             }
             self.validators.clone_from(&validators);
         }
@@ -92,44 +93,44 @@ impl Executor {
         Ok(NextHeight { start, pacing, due_s })
     }
 
-    /// `None`: the height is decided already, or this node has no account to build for.
-    fn build(&mut self, height: u64, round: u32, budget_ms: u64) -> Result<Option<Outcome>, NodeError> {
+    /// Builds a block. Returns `None` if the height is already decided or this node is not a validator.
+    fn build(&mut self, height: u64, round: u32, budget_ms: u64) -> Result<Option<JobOutcome>, NodeError> {
         let head = self.ledger.ledger().head();
         let Some(proposer) = self.account.filter(|_| self.is_next(height)) else { return Ok(None) };
         let attributes = ProposalAttributes {
             timestamp: unix_seconds().max(head.header().timestamp),
             proposer,
-            time_max: TAKING_TIME_MAX.min(Duration::from_millis(budget_ms / BUDGET_DIVISOR)),
+            time_max: BUILD_TIME_MAX.min(Duration::from_millis(budget_ms / BUDGET_DIVISOR)),
         };
         let base_fee = next_base_fee(self.ledger.ledger(), attributes.timestamp);
-        let begun = Instant::now();
+        let started = Instant::now();
         let block = self.ledger.propose(&attributes, &mut self.pool.best(base_fee))?;
-        metrics::block_built(begun.elapsed());
-        if !block.refused.is_empty() {
-            for (hash, reason) in &block.refused {
-                tracing::debug!(transaction = %hash, reason, "dropped from the pool: not executable");
+        metrics::block_built(started.elapsed());
+        if !block.rejected.is_empty() {
+            for (hash, reason) in &block.rejected {
+                tracing::debug!(transaction = %hash, reason, "dropped non-executable transaction from the pool");
             }
-            let hashes: Vec<_> = block.refused.iter().map(|(hash, _)| *hash).collect();
+            let hashes: Vec<_> = block.rejected.iter().map(|(hash, _)| *hash).collect();
             self.pool.remove(&hashes);
         }
         tracing::debug!(height, round, transactions = block.transactions, block_hash = %block.hash, "block built");
-        Ok(Some(Outcome::Event(Event::Built { height, round, block_hash: block.hash, body: block.bytes.0 })))
+        Ok(Some(JobOutcome::Event(Event::Built { height, round, block_hash: block.hash, body: block.bytes.0 })))
     }
 
-    fn validate(&mut self, height: u64, block_hash: B256, body: &[u8]) -> Result<Outcome, NodeError> {
+    fn validate(&mut self, height: u64, block_hash: B256, body: &[u8]) -> Result<JobOutcome, NodeError> {
         let verdict = if self.is_next(height) {
             let pool = &self.pool;
-            let begun = Instant::now();
+            let started = Instant::now();
             let verdict = self.ledger.validate(block_hash, body, &|transaction| pool.recover_sender(transaction))?;
-            metrics::block_validated(begun.elapsed());
+            metrics::block_validated(started.elapsed());
             verdict
         } else {
-            Verdict::Invalid { reason: "its height is decided".into() }
+            Verdict::Invalid { reason: "the height is already decided".into() }
         };
         let verdict = match verdict {
             Verdict::Valid { timestamp_s, paid } => BlockVerdict::Valid { timestamp_s, paid },
             Verdict::Mismatch { reason } => {
-                tracing::warn!(height, %block_hash, reason, "bytes are not the block they are said to be");
+                tracing::warn!(height, %block_hash, reason, "block body does not match its hash");
                 BlockVerdict::Mismatch
             }
             Verdict::Invalid { reason } => {
@@ -137,29 +138,29 @@ impl Executor {
                 BlockVerdict::Invalid
             }
         };
-        Ok(Outcome::Event(Event::Validated { height, block_hash, verdict }))
+        Ok(JobOutcome::Event(Event::Validated { height, block_hash, verdict }))
     }
 
-    fn decide(&mut self, decided: &DecidedBlock, following: &[DecidedBlock]) -> Result<Outcome, NodeError> {
-        let begun = Instant::now();
+    fn decide(&mut self, decided: &DecidedBlock, following: &[DecidedBlock]) -> Result<JobOutcome, NodeError> {
+        let started = Instant::now();
         let pool = &self.pool;
         let run = self
             .ledger
             .decide_run(decided, following, &self.verifier, &|transaction| pool.recover_sender(transaction))?;
-        let elapsed = begun.elapsed() / run.len().max(1) as u32;
+        let elapsed = started.elapsed() / run.len().max(1) as u32;
         for (executed, block) in run.into_iter().zip(iter::once(decided).chain(following)) {
             self.pool.on_block(&executed);
             metrics::block_committed(&executed, elapsed);
             self.view.committed(&executed.block);
-            self.log.note(&executed, block.certificate.round);
-            // Without subscribers there is nobody to tell.
+            self.log.record(&executed, block.certificate.round);
+            // Sending fails only if there are no subscribers.
             let _ = self.heads.send(executed.without_state());
         }
         let head = self.ledger.ledger().head();
         let earliest = self.view.earliest(self.ledger.ledger().storage().first_block());
         self.network.update_head(head_of(&head, earliest));
         let transactions = head.senders.len();
-        Ok(Outcome::Committed { transactions, next: self.next_height()? })
+        Ok(JobOutcome::Committed { transactions, next: self.next_height()? })
     }
 
     fn is_next(&self, height: u64) -> bool {
@@ -167,12 +168,13 @@ impl Executor {
     }
 }
 
-/// A block as peers are told of it.
-pub(crate) fn head_of(block: &pervade_storage::RecoveredBlock, earliest: u64) -> Head {
-    Head { number: block.number(), hash: block.hash, timestamp: block.header().timestamp, earliest }
+/// Returns the head announcement for a block.
+pub(crate) fn head_of(block: &pervade_storage::RecoveredBlock, earliest: u64) -> PeerHead {
+    PeerHead { number: block.number(), hash: block.hash, timestamp: block.header().timestamp, earliest }
 }
 
-/// One line a second at most: a node that catches up commits thousands of blocks in it.
+/// A rate-limited logger for new heads. It writes at most one line per second, because a syncing node commits thousands
+/// of blocks in that time.
 pub(super) struct HeadLog {
     logged: Instant,
     blocks: u64,
@@ -185,7 +187,7 @@ impl HeadLog {
         Self { logged: now.checked_sub(LOG_PERIOD).unwrap_or(now), blocks: 0, transactions: 0 }
     }
 
-    fn note(&mut self, executed: &ExecutedBlock, round: u32) {
+    fn record(&mut self, executed: &ExecutedBlock, round: u32) {
         self.blocks += 1;
         self.transactions += executed.block.senders.len();
         if self.logged.elapsed() < LOG_PERIOD {

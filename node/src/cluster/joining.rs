@@ -1,7 +1,7 @@
-//! A validator that was voted in has the last vote: its node sends it, once it is in step.
+//! Sends the `join` transaction with which a newly elected validator accepts its invitation once its node is synced.
 //!
 //! ```text
-//!   votes carry ──► the state invites the key ──► this node sees it ──► pool, network ──► a block ──► it decides, too
+//!   proposal passes ──► key is invited ──► this node sends `join` ──► included in a block ──► validator is active
 //! ```
 use super::view::LocalView;
 use crate::{
@@ -27,96 +27,99 @@ use pervade_txpool::TxPool;
 use std::{sync::Arc, time::Duration};
 use tokio::time::interval;
 
-/// How often the state is looked at.
-const LOOK_PERIOD: Duration = Duration::from_secs(1);
-/// Gas of a vote that enacts, without what the set takes.
-const VOTE_GAS: u64 = 500_000;
-/// More gas for each member of the set: it is checked and stored whole.
-const VOTE_GAS_PER_VALIDATOR: u64 = 70_000;
-/// The base fee may rise so many times before the vote is in a block.
+/// The interval between checks for an invitation.
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+/// The base gas limit of the `join` transaction, which enacts the proposal.
+const JOIN_GAS: u64 = 500_000;
+/// The additional gas per validator, because the whole set is validated and stored.
+const JOIN_GAS_PER_VALIDATOR: u64 = 70_000;
+/// The factor by which the base fee may rise before the transaction is included.
 const BASE_FEE_FACTOR: u128 = 2;
-/// Looks between two log lines about the same trouble.
-const LOOKS_PER_LINE: u32 = 60;
+/// The number of consecutive failures between two warnings.
+const FAILURES_PER_WARNING: u32 = 60;
 
-/// The key of the validator's account, which is its consensus key.
+/// The key of the validator's account, which is also its consensus key.
 pub(super) enum AccountKey {
-    Here(PrivateKeySigner),
-    Elsewhere(SignerClient),
+    Local(PrivateKeySigner),
+    Remote(SignerClient),
 }
 
 impl AccountKey {
     fn address(&self) -> Address {
         match self {
-            Self::Here(key) => key.address(),
-            // A key that is no point has signed nothing, and is invited by nobody.
-            Self::Elsewhere(signer) => consensus_address(&signer.public_key()).unwrap_or_default(),
+            Self::Local(key) => key.address(),
+            // An invalid public key maps to the zero address, which is never invited.
+            Self::Remote(signer) => consensus_address(&signer.public_key()).unwrap_or_default(),
         }
     }
 
     async fn sign(&self, transaction: &TxEip1559) -> Result<Signature, NodeError> {
-        let wrong = |reason: String| NodeError::Stopped { part: "the signer", reason };
+        let signer_error = |reason: String| NodeError::Stopped { part: "the signer", reason };
         match self {
-            Self::Here(key) => {
-                key.sign_hash_sync(&transaction.signature_hash()).map_err(|error| wrong(error.to_string()))
+            Self::Local(key) => {
+                key.sign_hash_sync(&transaction.signature_hash()).map_err(|error| signer_error(error.to_string()))
             }
-            Self::Elsewhere(signer) => {
-                let signature = signer.sign_vote(transaction).await?;
-                Signature::from_raw_array(&signature).map_err(|error| wrong(error.to_string()))
+            Self::Remote(signer) => {
+                let signature = signer.sign_join(transaction).await?;
+                Signature::from_raw_array(&signature).map_err(|error| signer_error(error.to_string()))
             }
         }
     }
 }
 
-/// Looks for an invitation of its key, and accepts it.
-pub(super) struct Joining {
+/// A task that watches for an invitation for this node's key and accepts it.
+pub(super) struct JoinTask {
     pub(super) key: AccountKey,
     pub(super) ledger: Ledger,
     pub(super) pool: TxPool,
     pub(super) view: Arc<LocalView>,
 }
 
-impl Joining {
-    /// Until the node ends: a validator may be voted out and in again.
+impl JoinTask {
+    /// Runs until shutdown, because a validator can be removed and invited again.
     pub(super) async fn run(self, shutdown: Shutdown) {
-        let mut look = interval(LOOK_PERIOD);
-        let (mut sent, mut troubles) = (None::<B256>, 0u32);
+        let mut poll = interval(POLL_PERIOD);
+        let (mut sent, mut failures) = (None::<B256>, 0u32);
         loop {
             tokio::select! {
-                () = shutdown.begun() => return,
-                _ = look.tick() => {}
+                () = shutdown.triggered() => return,
+                _ = poll.tick() => {}
             }
-            let is_under_way = sent.is_some_and(|hash| self.pool.get(&hash).is_some());
-            if is_under_way || self.view.is_behind() || self.view.peer_count() == 0 {
+            let is_pending = sent.is_some_and(|hash| self.pool.get(&hash).is_some());
+            if is_pending || self.view.is_behind() || self.view.peer_count() == 0 {
                 continue;
             }
             match self.accept().await {
-                Ok(None) => (sent, troubles) = (None, 0),
+                Ok(None) => (sent, failures) = (None, 0),
                 Ok(Some(hash)) => sent = Some(hash),
                 Err(error) => {
-                    if troubles.is_multiple_of(LOOKS_PER_LINE) {
+                    if failures.is_multiple_of(FAILURES_PER_WARNING) {
                         let account = self.key.address();
-                        tracing::warn!(%account, %error, "the validators have voted for this node, but it cannot send its own vote: has the account of its key money?");
+                        tracing::warn!(%account, %error, "failed to send the join transaction for this validator's invitation; check that the \
+                             key's account has funds");
                     }
-                    troubles = troubles.saturating_add(1);
+                    failures = failures.saturating_add(1);
                 }
             }
         }
     }
 
-    /// Votes for itself if it is invited. The answer is the vote's hash.
+    /// Submits the `join` transaction if the key is invited, and returns its hash.
     async fn accept(&self) -> Result<Option<B256>, NodeError> {
-        let Some((proposal, vote)) = vote(&self.ledger, &self.pool, self.key.address())? else { return Ok(None) };
-        let signature = self.key.sign(&vote).await?;
-        let vote: Bytes = TxEnvelope::from(vote.into_signed(signature)).encoded_2718().into();
-        let hash = self.pool.submit(vote.clone()).await?;
-        self.view.publish(vote);
-        tracing::info!(%proposal, transaction = %hash, "the validators have voted for this node: it is in step, and joins them");
+        let Some((proposal, transaction)) = join_transaction(&self.ledger, &self.pool, self.key.address())? else {
+            return Ok(None);
+        };
+        let signature = self.key.sign(&transaction).await?;
+        let transaction: Bytes = TxEnvelope::from(transaction.into_signed(signature)).encoded_2718().into();
+        let hash = self.pool.submit(transaction.clone()).await?;
+        self.view.publish(transaction);
+        tracing::info!(%proposal, transaction = %hash, "accepted the invitation to join the validator set");
         Ok(Some(hash))
     }
 }
 
-/// The last vote for a key, and the proposal that waits for it, if one does.
-fn vote(ledger: &Ledger, pool: &TxPool, account: Address) -> Result<Option<(U256, TxEip1559)>, NodeError> {
+/// Returns the proposal ID and the unsigned `join` transaction if `account` has an unexpired invitation.
+fn join_transaction(ledger: &Ledger, pool: &TxPool, account: Address) -> Result<Option<(U256, TxEip1559)>, NodeError> {
     let (spec, view) = (ledger.spec(), ledger.storage().latest_view());
     let next = view.number().saturating_add(1);
     let Some((proposal, expiry_s)) = invitation(spec, &view, account, next)? else { return Ok(None) };
@@ -125,7 +128,7 @@ fn vote(ledger: &Ledger, pool: &TxPool, account: Address) -> Result<Option<(U256
         return Ok(None);
     }
     let validators = u64::try_from(validator_set(spec, &view, next)?.len()).unwrap_or(u64::MAX);
-    let gas_limit = VOTE_GAS.saturating_add(VOTE_GAS_PER_VALIDATOR.saturating_mul(validators.saturating_add(1)));
+    let gas_limit = JOIN_GAS.saturating_add(JOIN_GAS_PER_VALIDATOR.saturating_mul(validators.saturating_add(1)));
     let nonce = match pool.next_nonce(&account) {
         Some(nonce) => nonce,
         None => view.account(&account)?.map_or(0, |account| account.nonce),

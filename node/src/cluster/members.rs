@@ -1,38 +1,39 @@
-//! Tells operators when other validators decide than before.
+//! Logs changes to the validator set.
 use alloy_primitives::Address;
 use pervade_chainspec::ValidatorConfig;
 
-/// How a validator set differs from the one before, by account.
+/// The difference between two validator sets, by account.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct SetChange {
     added: Vec<Address>,
     removed: Vec<Address>,
-    /// Another key, or another power.
+    /// The validators whose key or voting power changed.
     changed: Vec<Address>,
 }
 
 impl SetChange {
     fn between(before: &[ValidatorConfig], after: &[ValidatorConfig]) -> Self {
         let mut change = Self::default();
-        let of = |set: &[ValidatorConfig], account| set.iter().find(|validator| validator.account == account).cloned();
+        let find =
+            |set: &[ValidatorConfig], account| set.iter().find(|validator| validator.account == account).cloned();
         for validator in after {
-            match of(before, validator.account) {
+            match find(before, validator.account) {
                 None => change.added.push(validator.account),
                 Some(earlier) if earlier != *validator => change.changed.push(validator.account),
                 Some(_) => {}
             }
         }
-        let gone = before.iter().filter(|validator| of(after, validator.account).is_none());
-        change.removed = gone.map(|validator| validator.account).collect();
+        let removed = before.iter().filter(|validator| find(after, validator.account).is_none());
+        change.removed = removed.map(|validator| validator.account).collect();
         change
     }
 }
 
-/// Logs that the set of a height is not that of the height before.
-pub(super) fn tell_change(height: u64, before: &[ValidatorConfig], after: &[ValidatorConfig]) {
+/// Logs the difference between the validator set of `height` and the previous one.
+pub(super) fn log_change(height: u64, before: &[ValidatorConfig], after: &[ValidatorConfig]) {
     let SetChange { added, removed, changed } = SetChange::between(before, after);
     let power: u64 = after.iter().map(|validator| validator.power).sum();
-    tracing::info!(height, validators = after.len(), power, ?added, ?removed, ?changed, "the validators have changed");
+    tracing::info!(height, validators = after.len(), power, ?added, ?removed, ?changed, "validator set changed");
 }
 
 #[cfg(test)]
@@ -40,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_names_who_came_went_and_is_another() {
+    fn reports_added_removed_and_changed_validators() {
         let validator = |number: u8, key: u8, power| ValidatorConfig {
             account: Address::repeat_byte(number),
             public_key: vec![key; 33].into(),

@@ -1,4 +1,4 @@
-//! A node of a network with validators: agreement, peers, transactions between pools, catching up.
+//! Runs a node in a multi-node network: consensus, peer connections, transaction gossip and block sync.
 //!
 //! ```text
 //!            ┌────────────── driver: one thread ──────────────┐
@@ -10,17 +10,18 @@
 //!            │ executor: one thread                           │
 //!            │ build, validate, decide ──► ledger, pool       │ ────► heads ──► rpc
 //!            └────────────────────────────────────────────────┘
-//!  rpc ────► told transactions ──► batches ──► p2p ──► batches ──► pools of the others
+//!  rpc ────► new transactions ──► batches ──► p2p ──► transaction pools of other nodes
 //! ```
 //!
-//! - What must be durable before a message leaves is durable: the driver carries actions out in their order, and ends
-//!   the node at the first failed write.
-//! - Execution never holds up agreement: votes are taken and sent while a block is executed.
-//! - Queues between the parts are bounded. Transactions that do not fit are told again; votes are repeated by the machine.
+//! - A message is sent only after the data that it depends on is durable. The driver executes actions in order and
+//!   stops the node at the first failed write.
+//! - Execution does not block consensus. The driver receives and sends votes while the executor runs a block.
+//! - The queues between components are bounded. Transactions and votes that get lost are rebroadcast.
+//! - Both threads work inside a `tracing` span with the current height, so their log lines carry that height.
 mod batch;
 mod clock;
+mod doppelganger;
 mod driver;
-mod elsewhere;
 mod executor;
 mod joining;
 mod members;

@@ -1,14 +1,15 @@
-//! What the machine notices: log lines, metrics, and the view.
+//! Turns the state machine's notices into log lines, metrics and status updates.
 use super::view::LocalView;
 use crate::metrics;
 use alloy_primitives::Address;
-use pervade_consensus::{Notice, SilenceReason, Step};
+use pervade_consensus::{Notice, SigningDisabledReason, Step};
 use pervade_rpc::StallStatus;
 
-/// From this difference of clocks on, an operator is warned, milliseconds: proposals are refused at a second ahead.
+/// The clock skew above which a warning is logged, in milliseconds. Proposals are rejected when they are one second
+/// ahead.
 const CLOCK_SKEW_WARNING_MS: u64 = 500;
 
-/// Name of a step in status and metrics.
+/// Returns the name of a step, as used in the status and in metrics.
 fn step_name(step: Step) -> &'static str {
     match step {
         Step::Propose => "propose",
@@ -17,155 +18,165 @@ fn step_name(step: Step) -> &'static str {
     }
 }
 
-/// Why a validator is silent, for people.
-pub(super) fn silence(reason: SilenceReason) -> &'static str {
+/// Returns a human-readable reason why signing is disabled.
+pub(super) fn describe_reason(reason: SigningDisabledReason) -> &'static str {
     match reason {
-        SilenceReason::HeightForbidden => "its signing record does not know what it signed up to here",
-        SilenceReason::LogDamaged => "the log of agreement, consensus/log, is damaged",
-        SilenceReason::LogBehindRecord => {
-            "the log of agreement, consensus/log, lacks what the signing record stands on"
+        SigningDisabledReason::HeightForbidden => {
+            "the sign state does not record what the key signed up to this height"
         }
-        SilenceReason::LoggedBlockInvalid => "a block in the log of agreement, consensus/log, is not valid here",
-        SilenceReason::KeyInUseElsewhere => "another process signs with its key",
-        SilenceReason::SignerAway => "its signer is away",
-        SilenceReason::SignerRefused => "its signer refuses",
+        SigningDisabledReason::WalCorrupt => "the WAL (consensus/log) is corrupt",
+        SigningDisabledReason::WalBehindSignState => "the WAL (consensus/log) is behind the sign state",
+        SigningDisabledReason::WalBlockInvalid => "a block in the WAL (consensus/log) failed validation",
+        SigningDisabledReason::KeyInUseElsewhere => "another process is signing with this validator's key",
+        SigningDisabledReason::SignerUnavailable => "the remote signer is unavailable",
+        SigningDisabledReason::SignerRejected => "the remote signer rejected a request",
     }
 }
 
-/// What an operator can do when no block is decided. `silence`: why this validator does not sign; `missing`: there are others who
-/// are not heard; `is_behind`: peers have later blocks.
-fn way_out(silence: Option<SilenceReason>, missing: bool, is_behind: bool) -> &'static str {
-    match silence {
+/// Returns advice for the operator when consensus is stalled.
+///
+/// `disabled` is the reason why this validator does not sign, `missing` means that other validators are not voting, and
+/// `is_behind` means that peers have later blocks.
+fn stall_advice(disabled: Option<SigningDisabledReason>, missing: bool, is_behind: bool) -> &'static str {
+    match disabled {
         _ if is_behind => {
-            "peers have later blocks, so the validators may be well: this node does not get the next one. Its log says why. If no peer \
-             has it, stop the node, move data/db away, and start it with --syncmode snap"
+            "peers have later blocks, so the validators may be healthy while this node cannot get the next block; check its \
+             log for the cause. If no peer has the block, stop the node, move data/db aside and restart with --syncmode snap"
         }
-        Some(SilenceReason::KeyInUseElsewhere) => {
-            "stop the other process that signs with this validator's key, then start this node again"
+        Some(SigningDisabledReason::KeyInUseElsewhere) => {
+            "stop the other process that signs with this validator's key, then restart this node"
         }
-        Some(SilenceReason::SignerAway) => "start the signer of this validator, or see why this node does not reach it",
-        Some(SilenceReason::SignerRefused) => {
-            "the signer has signed at this height for another node, or for this one before it lost data/consensus: start that node, or \
-             put data/consensus back. If it was started with --silent-through and you know that its key has signed nothing here, stop \
-             it, remove its record, and start it once with --silent-through 0"
+        Some(SigningDisabledReason::SignerUnavailable) => {
+            "start this validator's remote signer, or check that this node can reach it"
+        }
+        Some(SigningDisabledReason::SignerRejected) => {
+            "the signer has already signed at this height for another node, or for this node before it lost data/consensus; \
+             start that node or restore data/consensus. If the signer was started with --silent-through and you are sure that \
+             its key has not signed at this height, stop it, remove its sign state and start it once with --silent-through 0"
         }
         Some(_) => {
-            "this validator does not vote at this height, since its signing record does not know what its key has signed. If you know \
-             that it signed nothing here, stop the node, remove data/consensus, and start it once with --validator.unsigned"
+            "this validator cannot vote at this height because its sign state does not record what its key has signed. If you \
+             are sure that it has not signed at this height, stop the node, remove data/consensus and start it once with \
+             --validator.unsigned"
         }
         None if missing => {
-            "start the nodes of the missing validators, or see why this node does not reach them. One that lost its data \
-             directory does not vote at this height: if its key has signed nothing here, remove its data/consensus and start it \
-             once with --validator.unsigned"
+            "start the nodes of the missing validators, or check that this node can reach them. A validator that lost its data \
+             directory does not vote at this height; if its key has not signed at this height, remove its data/consensus and \
+             start it once with --validator.unsigned"
         }
-        None => "all validators are heard: look in their logs for proposals that they refuse",
+        None => "all validators are online; check their logs for rejected proposals",
     }
 }
 
-/// Tells operators. `own` is this node's consensus address.
+/// Reports a notice to operators. `own` is this node's consensus address.
 pub(super) fn notice(notice: &Notice, own: Option<Address>, view: &LocalView) {
     match notice {
         Notice::Round { height, round, proposer, ours } => {
             metrics::round(*height, *round);
-            if view.update(|agreement| agreement.silence.ends(*height)) {
-                tracing::info!(height, "this validator signs again");
+            if view.update(|consensus| consensus.signing.on_round(*height)) {
+                tracing::info!(height, "signing resumed");
             }
             if *round > 0 {
-                tracing::info!(height, round, %proposer, ours, "another round");
+                tracing::info!(height, round, %proposer, ours, "entered a new round");
             }
         }
         Notice::Timeout { height, round, step } => {
             metrics::timeout(step_name(*step));
-            tracing::debug!(height, round, step = step_name(*step), "timeout");
+            tracing::debug!(height, round, step = step_name(*step), "step timed out");
         }
-        Notice::MissedTurn { height, round, proposer, in_a_row } => {
-            metrics::missed_turn();
-            view.update(|agreement| agreement.proposers.entry(*proposer).missed_turns += 1);
-            tracing::warn!(height, round, %proposer, in_a_row, "a proposer missed its turn");
+        Notice::MissedProposal { height, round, proposer, consecutive } => {
+            metrics::missed_proposal();
+            view.update(|consensus| consensus.proposers.entry(*proposer).missed_slots += 1);
+            tracing::warn!(height, round, %proposer, consecutive, "proposer missed its slot");
         }
         Notice::Decided { elapsed_ms, missing, .. } => {
             let missed = *elapsed_ms > 0 && own.is_some_and(|own| missing.contains(&own));
             metrics::decided(*elapsed_ms, missing.len(), missed);
-            let stall = view.update(|agreement| {
-                agreement.missed_blocks = agreement.missed_blocks.saturating_add(u64::from(missed));
-                agreement.stall.take()
+            let stall = view.update(|consensus| {
+                consensus.missed_blocks = consensus.missed_blocks.saturating_add(u64::from(missed));
+                consensus.stall.take()
             });
             if let Some(stall) = stall {
                 metrics::stalled(0, 1.0);
-                tracing::info!(height = stall.height, "blocks are decided again");
+                tracing::info!(height = stall.height, "consensus resumed");
             }
         }
-        Notice::Stalled { height, round, waited_ms, heard_power, power, missing } => {
+        Notice::Stalled { height, round, waited_ms, online_power, power, missing } => {
             let waited_seconds = waited_ms / 1000;
             let is_behind = view.is_behind();
-            let next = view.update(|agreement| {
-                let next = way_out(agreement.silence.reason(), !missing.is_empty(), is_behind);
-                let (height, heard_power, power, missing) = (*height, *heard_power, *power, missing.clone());
-                agreement.stall = Some(StallStatus { height, waited_seconds, heard_power, power, missing, next });
+            let next = view.update(|consensus| {
+                let next = stall_advice(consensus.signing.reason(), !missing.is_empty(), is_behind);
+                let (height, online_power, power, missing) = (*height, *online_power, *power, missing.clone());
+                consensus.stall =
+                    Some(StallStatus { height, waited_seconds, online_power, power, missing, advice: next.into() });
                 next
             });
-            metrics::stalled(waited_seconds, *heard_power as f64 / (*power).max(1) as f64);
+            metrics::stalled(waited_seconds, *online_power as f64 / (*power).max(1) as f64);
             tracing::warn!(
                 height,
                 round,
                 waited_seconds,
-                heard_power,
+                online_power,
                 power,
                 ?missing,
                 next,
-                "no block is decided: it takes more than two thirds of the power"
+                "consensus is stalled; a decision needs more than two thirds of the voting power"
             );
         }
         Notice::ClockSkew { height, proposer, offset_ms } => {
-            view.update(|agreement| {
-                agreement.clock_skew_ms = Some(*offset_ms);
-                agreement.proposers.entry(*proposer).clock_skew_ms = Some(*offset_ms);
+            view.update(|consensus| {
+                consensus.clock_skew_ms = Some(*offset_ms);
+                consensus.proposers.entry(*proposer).clock_skew_ms = Some(*offset_ms);
             });
             metrics::clock_skew(*offset_ms);
             if offset_ms.unsigned_abs() > CLOCK_SKEW_WARNING_MS {
-                tracing::warn!(height, %proposer, offset_ms, "the proposer's clock and this host's differ: is NTP running?");
+                tracing::warn!(height, %proposer, offset_ms, "clock skew between the proposer and this host; check that NTP is running");
             }
         }
         Notice::LateProposal { height, proposer, late_ms } => {
             metrics::late_proposal();
-            tracing::warn!(height, %proposer, late_ms, "a proposal came too late: this host, the proposer or the network is overloaded");
+            tracing::warn!(height, %proposer, late_ms, "proposal arrived too late; this host, the proposer or the network is overloaded");
         }
         Notice::InvalidProposal { height, round, block_hash } => {
             metrics::invalid_proposal();
-            tracing::warn!(height, round, %block_hash, "an invalid block was proposed");
+            tracing::warn!(height, round, %block_hash, "invalid block proposed");
         }
         Notice::WrongBeneficiary { height, round, block_hash } => {
             metrics::invalid_proposal();
-            tracing::warn!(height, round, %block_hash, "a block was proposed whose fees go to another than its proposer");
+            tracing::warn!(height, round, %block_hash, "proposed block pays its fees to an account other than its proposer");
         }
-        Notice::Syncing { height, target } => tracing::debug!(height, target, "fetching blocks"),
-        Notice::Silent { height, reason } => {
-            // A node that catches up passes many such heights: one line for all of them.
-            if view.update(|agreement| agreement.silence.begins(*height, *reason)) {
-                tracing::warn!(height, reason = silence(*reason), "this validator does not sign at this height");
+        Notice::Syncing { height, target } => tracing::debug!(height, target, "downloading blocks"),
+        Notice::SigningDisabled { height, reason } => {
+            // A syncing node passes many such heights, so log only when the reason changes.
+            if view.update(|consensus| consensus.signing.on_disabled(*height, *reason)) {
+                tracing::warn!(height, reason = describe_reason(*reason), "signing disabled at this height");
             }
         }
-        Notice::SecondSignatureRefused { height, round } => {
-            tracing::error!(height, round, "refused to sign twice: this validator is silent for this height");
+        Notice::DoubleSignPrevented { height, round } => {
+            tracing::error!(height, round, "double signing prevented; not voting at this height");
         }
-        Notice::SignerRefused { height, round, reason } => {
-            // A second node with the same signer hears it at many heights.
-            match view.update(|agreement| agreement.silence.reason()) {
-                Some(SilenceReason::SignerRefused) => tracing::debug!(height, round, reason, "no signature"),
-                _ => tracing::warn!(height, round, reason, "no signature: this validator is silent for this height"),
+        Notice::SignerRejected { height, round, reason } => {
+            // A second node that shares the signer is rejected at many heights, so warn only once.
+            match view.update(|consensus| consensus.signing.reason()) {
+                Some(SigningDisabledReason::SignerRejected) => {
+                    tracing::debug!(height, round, reason, "signer rejected the request")
+                }
+                _ => tracing::warn!(height, round, reason, "signer rejected the request; not voting at this height"),
             }
         }
         Notice::KeyInUseElsewhere { height, round } => {
             tracing::error!(
                 height,
                 round,
-                "another process signs with this validator's key: stop one of the two at once"
+                "another process is signing with this validator's key; stop one of them immediately"
             );
         }
         Notice::DecidedBlockInvalid { height, block_hash } => {
-            tracing::error!(height, %block_hash, "the network decided a block that is invalid here: update or repair this node");
+            tracing::error!(height, %block_hash, "the network decided a block that this node considers invalid; upgrade or repair this node");
         }
-        Notice::CoreRefused { height, reason } => tracing::warn!(height, reason, "the agreement core refused an input"),
+        Notice::CoreError { height, reason } => {
+            tracing::warn!(height, reason, "consensus core failed to process an input")
+        }
     }
 }
 
@@ -174,13 +185,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_out_is_named_where_it_is_needed() {
-        for (silence, missing) in [(None, true), (Some(SilenceReason::HeightForbidden), true)] {
-            assert!(way_out(silence, missing, false).contains("--validator.unsigned"));
-            assert!(!way_out(silence, missing, true).contains("--validator.unsigned"), "others decide");
+    fn stall_advice_matches_cause() {
+        for (disabled, missing) in [(None, true), (Some(SigningDisabledReason::HeightForbidden), true)] {
+            assert!(stall_advice(disabled, missing, false).contains("--validator.unsigned"));
+            assert!(
+                !stall_advice(disabled, missing, true).contains("--validator.unsigned"),
+                "the other validators are making progress"
+            );
         }
-        assert!(!way_out(Some(SilenceReason::KeyInUseElsewhere), true, false).contains("--validator.unsigned"));
-        assert!(way_out(Some(SilenceReason::SignerRefused), true, false).contains("--silent-through 0"));
-        assert!(way_out(None, false, false).contains("all validators are heard"));
+        assert!(
+            !stall_advice(Some(SigningDisabledReason::KeyInUseElsewhere), true, false).contains("--validator.unsigned")
+        );
+        assert!(stall_advice(Some(SigningDisabledReason::SignerRejected), true, false).contains("--silent-through 0"));
+        assert!(stall_advice(None, false, false).contains("all validators are online"));
     }
 }

@@ -1,7 +1,7 @@
-//! A validator whose key is in another process: what agreement has of it.
+//! Connects the consensus state machine to a remote signer.
 use super::{
     view::LocalView,
-    work::{Outcome, Outcomes},
+    work::{JobOutcome, OutcomeSender},
 };
 use crate::{
     NodeError, metrics,
@@ -13,65 +13,65 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use pervade_consensus::{
     ChainIdentity, ConsensusError, ConsensusFiles, PublicKey, Signature, Statement, ValidatorSigner,
-    record::RECORD_FILE,
+    sign_state::SIGN_STATE_FILE,
 };
 use std::{path::Path, sync::Arc};
 use tokio::runtime::Handle;
 
-/// Waits for the signer.
+/// Waits until the remote signer is reachable.
 ///
 /// # Errors
-/// It refuses this node; the signing record of the key is still here; the shutdown begins.
+/// Returns an error if the signer rejects this node, a sign state file is still in `directory`, or shutdown starts.
 pub(super) async fn connect(
     settings: &SignerSettings,
-    folder: &Path,
+    directory: &Path,
     chain: ChainIdentity,
     shutdown: &Shutdown,
 ) -> Result<SignerClient, NodeError> {
-    let left = folder.join(RECORD_FILE);
-    if left.exists() {
+    let local_file = directory.join(SIGN_STATE_FILE);
+    if local_file.exists() {
         let reason = format!(
-            "{} says what this validator has signed: move it to the folder of the signer (its --record), or remove it if it is of \
-             another key",
-            left.display()
+            "{} holds this validator's sign state; move it to the signer's --sign-state directory, or remove it if it belongs \
+             to another key",
+            local_file.display()
         );
         return Err(NodeError::Setting { setting: "validator.signer", reason });
     }
     SignerClient::connect(settings, chain, shutdown).await
 }
 
-/// Shows whether the signer answers, and lets agreement know when it does again.
-pub(super) fn watch(client: SignerClient, view: Arc<LocalView>, outcomes: Outcomes, shutdown: Shutdown) {
-    let tell = move |answers| {
-        metrics::signer(answers);
-        view.update(|agreement| agreement.signer_answers = Some(answers));
+/// Spawns a task that publishes the signer's health and notifies the driver when the signer reconnects.
+pub(super) fn watch(client: SignerClient, view: Arc<LocalView>, outcomes: OutcomeSender, shutdown: Shutdown) {
+    let report_health = move |is_connected| {
+        metrics::signer(is_connected);
+        view.update(|consensus| consensus.signer_is_connected = Some(is_connected));
     };
-    tell(true);
-    let is_back = move || {
-        // The driver may have ended.
-        let _ = outcomes.send(Outcome::SignerBack);
+    report_health(true);
+    let on_reconnect = move || {
+        // The driver may have exited.
+        let _ = outcomes.send(JobOutcome::SignerReconnected);
     };
-    tokio::spawn(client.watch(shutdown, tell, is_back));
+    tokio::spawn(client.watch(shutdown, report_health, on_reconnect));
 }
 
-/// The signer, for the machine.
-pub(super) struct Elsewhere {
+/// A [`ValidatorSigner`] that forwards requests to a remote signer.
+pub(super) struct RemoteValidatorSigner {
     pub(super) client: SignerClient,
     pub(super) files: Arc<Mutex<ConsensusFiles>>,
     pub(super) runtime: Handle,
 }
 
-impl ValidatorSigner for Elsewhere {
+impl ValidatorSigner for RemoteValidatorSigner {
     fn public_key(&self) -> PublicKey {
         self.client.public_key()
     }
 
-    /// On the thread of agreement, which has nothing to say without the answer.
+    /// Blocks the driver thread, which cannot proceed without the signature.
     fn sign(&mut self, statement: &Statement, _: B256, last: B256) -> Result<Signature, ConsensusError> {
         self.runtime.block_on(self.client.sign(statement, last))
     }
 
-    fn keeps_record(&self) -> bool {
+    fn owns_sign_state(&self) -> bool {
         true
     }
 

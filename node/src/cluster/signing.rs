@@ -1,10 +1,12 @@
-//! The signing record of a validator's key: when a new one may be made.
+//! Decides whether a validator may create a new sign state.
 //!
-//! A validator whose record is lost may have signed anything. A new record is made only where nothing it may have signed
-//! can be signed again: silent up to the height that its peers are at, or where the operator says
-//! that there is nothing. Only peers that the operator trusts are asked: what they claim silences this validator.
+//! A validator that lost its sign state may have signed anything. A new one is created only if double signing is
+//! impossible: either signing is disabled through the network's current height, or the operator confirms that the key
+//! has not signed. Only trusted peers are asked for that height, because a false claim would disable signing.
 use crate::{NodeError, shutdown::Shutdown};
-use pervade_consensus::{ConsensusFiles, FolderStore, MissingRecord, PublicKey, Recovered, record::RECORD_FILE};
+use pervade_consensus::{
+    ConsensusFiles, DirectoryStore, MissingSignState, PublicKey, RecoveredState, sign_state::SIGN_STATE_FILE,
+};
 use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,64 +15,66 @@ use std::{
 };
 use tokio::time::{Instant, interval_at};
 
-/// Time between two log lines of the wait for trusted peers.
-const REMINDER: Duration = Duration::from_secs(5);
-/// What the operator can do about that wait.
-const NEXT: &str = "start the missing peers (`systemctl start pervade`) or correct trusted-peers; only if this key has \
-                    signed nothing at the height being decided, start once with --validator.unsigned";
-/// Heights above the best head in which the lost record may have signed: the one that is being decided, and one more, since
-/// heads are told a moment after they are decided.
+/// The interval between warnings while waiting for trusted peers.
+const WARNING_PERIOD: Duration = Duration::from_secs(5);
+/// The advice that is logged while waiting for trusted peers.
+const ADVICE: &str = "start the missing peers (`systemctl start pervade`) or correct trusted-peers; if you are sure that \
+                      this key has not signed at the current height, start once with --validator.unsigned";
+/// The number of heights above the best known head at which the key may have signed: the height in progress, and one
+/// more because head announcements lag.
 const UNDECIDED_HEIGHTS: u64 = 2;
 
-/// Whether a validator's record is missing from its folder.
-pub(super) fn is_missing(folder: &Path) -> bool {
-    !folder.join(RECORD_FILE).exists()
+/// Returns whether `directory` lacks a sign state file.
+pub(super) fn is_missing(directory: &Path) -> bool {
+    !directory.join(SIGN_STATE_FILE).exists()
 }
 
-/// What is known of a validator whose record is missing.
-pub(super) struct Circumstances {
-    /// Its head.
+/// The inputs for deciding what to do about a missing sign state.
+pub(super) struct RecoveryContext {
+    /// The number of the local head block.
     pub(super) head: u64,
-    /// The operator says that the key has signed nothing.
+    /// Whether the operator confirmed that the key has not signed.
     pub(super) declared_unsigned: bool,
-    /// It decides alone: where nobody is trusted, there is nobody to ask either.
+    /// Whether this key is the only validator.
     pub(super) alone: bool,
-    /// Peers that the operator trusts.
+    /// The trusted peers.
     pub(super) trusted: BTreeSet<PeerId>,
 }
 
-/// What may be done about a missing record, and the events that came while peers were asked. Waits as long as it takes:
-/// without most of its peers a validator decides nothing anyway, and with none to ask it must not guess.
+/// Returns the policy for a missing sign state, and the network events that arrived in the meantime.
+///
+/// It waits indefinitely for a majority of the trusted peers, without which a validator could not decide blocks anyway.
+/// If there are no trusted peers to ask, it does not guess.
 ///
 /// # Errors
-/// [`NodeError::Interrupted`].
+/// Returns [`NodeError::Interrupted`] if shutdown starts.
 pub(super) async fn decide(
-    circumstances: &Circumstances,
+    context: &RecoveryContext,
     events: &mut NetworkEvents,
     shutdown: &Shutdown,
-) -> Result<(MissingRecord, Vec<NetworkEvent>), NodeError> {
-    let Circumstances { head, declared_unsigned, alone, trusted } = circumstances;
+) -> Result<(MissingSignState, Vec<NetworkEvent>), NodeError> {
+    let RecoveryContext { head, declared_unsigned, alone, trusted } = context;
     if *declared_unsigned || (*head == 0 && *alone && trusted.is_empty()) {
-        return Ok((MissingRecord::Create { silent_through: 0 }, Vec::new()));
+        return Ok((MissingSignState::Create { low_watermark: 0 }, Vec::new()));
     }
     if trusted.is_empty() {
-        return Ok((MissingRecord::Refuse, Vec::new()));
+        return Ok((MissingSignState::Fail, Vec::new()));
     }
     let interrupted = NodeError::Interrupted { waiting_for: "the heads of trusted peers" };
-    let mut reminder = interval_at(Instant::now() + REMINDER, REMINDER);
+    let mut reminder = interval_at(Instant::now() + WARNING_PERIOD, WARNING_PERIOD);
     let mut heads = BTreeMap::new();
-    let mut kept = Vec::new();
-    let silent_through = loop {
-        if let Some(height) = silent_through(&heads, trusted.len(), *head) {
+    let mut buffered = Vec::new();
+    let low_watermark = loop {
+        if let Some(height) = low_watermark(&heads, trusted.len(), *head) {
             break height;
         }
         let event = tokio::select! {
-            () = shutdown.begun() => return Err(interrupted),
+            () = shutdown.triggered() => return Err(interrupted),
             _ = reminder.tick() => {
-                let (answered, asked) = (heads.len(), trusted.len());
+                let (responded, expected_peers) = (heads.len(), trusted.len());
                 let missing: Vec<_> = trusted.iter().filter(|peer| !heads.contains_key(*peer)).map(PeerId::to_string).collect();
-                let (missing, next) = (missing.join(", "), NEXT);
-                tracing::warn!(answered, asked, missing, next, "no signing record: waits until most trusted peers have told their heads");
+                let (missing, next) = (missing.join(", "), ADVICE);
+                tracing::warn!(responded, expected_peers, missing, next, "sign state is missing; waiting for the heads of a majority of trusted peers");
                 continue;
             }
             event = events.recv() => event,
@@ -81,20 +85,20 @@ pub(super) async fn decide(
         {
             heads.insert(*peer, status.head.number);
         }
-        // Messages of this moment are of no use to a node that has not begun; votes and parts come again.
+        // Drop gossip that arrives before consensus starts. Votes and block parts are rebroadcast.
         if matches!(event, NetworkEvent::PeerConnected { .. } | NetworkEvent::PeerStatus { .. }) {
-            kept.push(event);
+            buffered.push(event);
         }
     };
-    if silent_through > 0 {
-        tracing::warn!(silent_through, "no signing record: this validator signs nothing up to this height");
+    if low_watermark > 0 {
+        tracing::warn!(low_watermark, "sign state is missing; signing is disabled through this height");
     }
-    Ok((MissingRecord::Create { silent_through }, kept))
+    Ok((MissingSignState::Create { low_watermark }, buffered))
 }
 
-/// The height up to which a new record is silent, once more than half of the trusted peers have told their heads: of the
-/// validators that decided the block before the one that the lost record signed last, one at least is among them.
-fn silent_through(heads: &BTreeMap<PeerId, u64>, trusted: usize, own: u64) -> Option<u64> {
+/// Returns the low watermark for a new sign state, once more than half of the trusted peers have reported their heads.
+/// That majority includes a validator that decided the parent of the last block that the key signed.
+fn low_watermark(heads: &BTreeMap<PeerId, u64>, trusted: usize, own: u64) -> Option<u64> {
     if heads.len() <= trusted / 2 {
         return None;
     }
@@ -102,14 +106,14 @@ fn silent_through(heads: &BTreeMap<PeerId, u64>, trusted: usize, own: u64) -> Op
     Some(if best == 0 { 0 } else { best.saturating_add(UNDECIDED_HEIGHTS) })
 }
 
-/// Opens log and record.
+/// Opens the WAL and the sign state.
 pub(super) fn open(
-    folder: &Path,
+    directory: &Path,
     chain: &pervade_consensus::ChainIdentity,
     key: Option<&PublicKey>,
-    missing: MissingRecord,
-) -> Result<(ConsensusFiles, Recovered), NodeError> {
-    let store = FolderStore::open(folder).map_err(NodeError::file("open", folder))?;
+    missing: MissingSignState,
+) -> Result<(ConsensusFiles, RecoveredState), NodeError> {
+    let store = DirectoryStore::open(directory).map_err(NodeError::file("open", directory))?;
     Ok(ConsensusFiles::open(Box::new(store), chain, key, missing)?)
 }
 
@@ -118,9 +122,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_trusted_peers_must_have_told_their_heads() {
-        let heads = |of: &[u64]| of.iter().map(|head| (PeerId::random(), *head)).collect::<BTreeMap<_, _>>();
-        for (told, trusted, own, expected) in [
+    fn watermark_requires_majority_of_trusted_peers() {
+        let heads = |numbers: &[u64]| numbers.iter().map(|head| (PeerId::random(), *head)).collect::<BTreeMap<_, _>>();
+        for (reported, trusted, own, expected) in [
             (&[][..], 1, 0, None),
             (&[7], 1, 0, Some(9)),
             (&[7], 3, 0, None),
@@ -130,7 +134,7 @@ mod tests {
             (&[7, 9, 8], 4, 12, Some(14)),
             (&[0, 0], 3, 0, Some(0)),
         ] {
-            assert_eq!(silent_through(&heads(told), trusted, own), expected, "{told:?} of {trusted}, own {own}");
+            assert_eq!(low_watermark(&heads(reported), trusted, own), expected, "{reported:?} of {trusted}, own {own}");
         }
     }
 }

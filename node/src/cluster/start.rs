@@ -1,19 +1,19 @@
-//! Starts the parts of a node of a cluster, and wires them.
+//! Starts and connects the components of a networked node.
 use super::{
     clock::Clock,
+    doppelganger::DoppelgangerDetector,
     driver::{Driver, DriverState},
-    elsewhere::OwnSignatures,
     executor::{Executor, HeadLog, head_of},
-    joining::{AccountKey, Joining},
+    joining::{AccountKey, JoinTask},
     remote, signing, transactions,
     view::{LocalView, PEERS_PERIOD},
-    work::{JOBS_MAX, Outcome},
+    work::{JOBS_MAX, JobOutcome},
 };
 use crate::{
     NodeError,
-    answers::Answers,
     ledger::{ClusterLedger, Ledger, validators},
     metrics,
+    responses::ResponsePool,
     shutdown::Shutdown,
     signer::{SignerClient, SignerSettings},
     snapshot::{Backfill, PIECE_BYTES, SnapshotStore},
@@ -21,8 +21,8 @@ use crate::{
 use alloy_signer_local::PrivateKeySigner;
 use parking_lot::Mutex;
 use pervade_consensus::{
-    ChainIdentity, ConsensusFiles, Machine, MissingRecord, PublicKey, Recovered, Secp256k1Signer, Secp256k1Verifier,
-    Settings, Signer, signing::consensus_address,
+    ChainIdentity, ConsensusFiles, ConsensusSettings, Machine, MissingSignState, PublicKey, RecoveredState,
+    Secp256k1Signer, Secp256k1Verifier, Signer, signing::consensus_address,
 };
 use pervade_p2p::{Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerId, Topic};
 use pervade_storage::{ExecutedBlock, Storage, StorageError};
@@ -40,41 +40,42 @@ use tokio::{
     time::interval,
 };
 
-/// What is particular to a node of a cluster.
+/// The settings of a node that is part of a network.
 pub struct ClusterSettings {
-    /// The network.
+    /// The peer-to-peer configuration.
     pub network: NetworkConfig,
-    /// Folder of the consensus log and of the signing record.
-    pub folder: PathBuf,
-    /// The consensus key of a validator; `None` for a follower.
+    /// The directory of the WAL and the sign state.
+    pub directory: PathBuf,
+    /// The local consensus key, or `None` for a follower or a validator with a remote signer.
     pub key: Option<PrivateKeySigner>,
-    /// The process that has it instead.
+    /// The remote signer, as an alternative to a local key.
     pub signer: Option<SignerSettings>,
-    /// The operator says that this key has signed nothing at the height that is being decided.
+    /// Whether the operator confirmed that the key has not signed at the current height.
     pub declared_unsigned: bool,
-    /// Folder of the snapshots for new nodes; `None`: none are made.
+    /// The directory for snapshots that are served to new nodes, or `None` to disable them.
     pub snapshots: Option<PathBuf>,
-    /// The oldest block to fetch, if blocks from before a snapshot are wanted.
+    /// The oldest block to backfill, or `None` to disable backfill.
     pub backfill: Option<u64>,
-    /// Where the signed answers of gateways meet.
-    pub answers: Arc<Answers>,
+    /// The collector of signed gateway responses.
+    pub responses: Arc<ResponsePool>,
 }
 
-/// The running parts of a node of a cluster.
+/// Handles to the running components of a networked node.
 pub struct Cluster {
-    /// What the node knows of its cluster.
+    /// The node's view of consensus and of its peers.
     pub view: Arc<LocalView>,
-    /// Gets what ended agreement: `Ok` after a shutdown, an error that must stop the node else.
+    /// The exit status of consensus: `Ok` after a shutdown, or a fatal error.
     pub ended: oneshot::Receiver<Result<(), NodeError>>,
-    /// Must be shut down at the end, to close all connections and keep the address book.
+    /// The network handle. The owner must shut it down to close all connections and save the address book.
     pub network: NetworkHandle,
 }
 
 impl Cluster {
-    /// Connects, recovers log and record, and begins to decide.
+    /// Starts the network, recovers the WAL and the sign state, and starts consensus.
     ///
     /// # Errors
-    /// The network cannot listen; the signing record is missing, damaged or another key's; a file cannot be read.
+    /// Returns an error if the network cannot listen, a file cannot be read, or the sign state is missing, corrupt or
+    /// belongs to another key.
     pub async fn start(
         settings: ClusterSettings,
         ledger: Ledger,
@@ -85,79 +86,85 @@ impl Cluster {
         let (spec, storage, head) = (ledger.spec().clone(), ledger.storage().clone(), ledger.head());
         let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
         let earliest = earliest_certificate(&storage)?;
-        let trusted = peers_of(&settings.network.trusted_peers);
+        let trusted = peer_ids(&settings.network.trusted_peers);
         let identity = pervade_p2p::ChainIdentity::new(&spec);
-        let elsewhere = match &settings.signer {
-            Some(signer) => Some(remote::connect(signer, &settings.folder, chain, &shutdown).await?),
+        let remote_signer = match &settings.signer {
+            Some(signer) => Some(remote::connect(signer, &settings.directory, chain, &shutdown).await?),
             None => None,
         };
         let own_head = head_of(&head, earliest.max(storage.first_block()));
         let (network, mut events) = pervade_p2p::start(settings.network, identity, own_head)?;
 
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;
-        // Whose signing record is here.
+        // Only a local key has a local sign state.
         let public_key = signer.as_ref().map(Signer::public_key);
         let (missing, early) = match &public_key {
-            Some(key) if signing::is_missing(&settings.folder) => {
-                let circumstances = signing::Circumstances {
+            Some(key) if signing::is_missing(&settings.directory) => {
+                let context = signing::RecoveryContext {
                     head: head.number(),
                     declared_unsigned: settings.declared_unsigned,
-                    alone: is_alone(&ledger, key)?,
+                    alone: is_sole_validator(&ledger, key)?,
                     trusted,
                 };
-                signing::decide(&circumstances, &mut events, &shutdown).await?
+                signing::decide(&context, &mut events, &shutdown).await?
             }
-            _ => (MissingRecord::Refuse, Vec::new()),
+            _ => (MissingSignState::Fail, Vec::new()),
         };
-        let (files, recovered) = signing::open(&settings.folder, &chain, public_key.as_ref(), missing)?;
+        let (files, recovered) = signing::open(&settings.directory, &chain, public_key.as_ref(), missing)?;
         let files = Arc::new(Mutex::new(files));
 
-        let (told, to_tell) = mpsc::channel(transactions::TOLD_MAX);
-        let view = Arc::new(LocalView::new(network.clone(), head.number(), earliest, told));
+        let (broadcast_sender, broadcast_receiver) = mpsc::channel(transactions::BROADCAST_QUEUE_MAX);
+        let view = Arc::new(LocalView::new(network.clone(), head.number(), earliest, broadcast_sender));
         let runtime = Handle::current();
-        transactions::take(events.take_topic(Topic::Transactions), network.clone(), pool.clone(), runtime.clone())?;
-        settings.answers.join(network.clone(), events.take_topic(Topic::Gateway));
-        tokio::spawn(transactions::tell(to_tell, network.clone(), pool.clone(), shutdown.clone()));
+        transactions::spawn_receiver(
+            events.take_topic(Topic::Transactions),
+            network.clone(),
+            pool.clone(),
+            runtime.clone(),
+        )?;
+        settings.responses.join(network.clone(), events.take_topic(Topic::Gateway));
+        tokio::spawn(transactions::broadcast(broadcast_receiver, network.clone(), pool.clone(), shutdown.clone()));
         tokio::spawn(list_peers(network.clone(), view.clone(), shutdown.clone()));
 
-        let account = settings.key.map(AccountKey::Here).or(elsewhere.clone().map(AccountKey::Elsewhere));
+        let account = settings.key.map(AccountKey::Local).or(remote_signer.clone().map(AccountKey::Remote));
         if let Some(key) = account {
-            let joining = Joining { key, ledger: ledger.clone(), pool: pool.clone(), view: view.clone() };
+            let joining = JoinTask { key, ledger: ledger.clone(), pool: pool.clone(), view: view.clone() };
             tokio::spawn(joining.run(shutdown.clone()));
         }
 
         if let Some(oldest) = settings.backfill {
             tokio::spawn(Backfill::new(ledger.clone(), network.clone(), oldest).run(shutdown.clone()));
         }
-        let snapshots =
-            settings.snapshots.map(|folder| SnapshotStore::new(spec.clone(), storage.clone(), folder, PIECE_BYTES));
-        let agreement = Agreement { chain, signer, elsewhere, files, recovered, events, early, snapshots };
-        let ended = agreement.start(ledger, pool, heads, network.clone(), view.clone(), shutdown, runtime)?;
+        let snapshots = settings
+            .snapshots
+            .map(|directory| SnapshotStore::new(spec.clone(), storage.clone(), directory, PIECE_BYTES));
+        let launcher = ConsensusLauncher { chain, signer, remote_signer, files, recovered, events, early, snapshots };
+        let ended = launcher.start(ledger, pool, heads, network.clone(), view.clone(), shutdown, runtime)?;
         Ok(Self { view, ended, network })
     }
 
-    /// Ends the parts of a node that does not start after all: what still ran at the runtime's end would panic.
+    /// Stops all components after a failed node startup. Any that outlived the Tokio runtime would panic.
     pub async fn abandon(self, shutdown: &Shutdown) {
-        shutdown.begin();
-        // What ended agreement is of no matter: the node has an error already.
+        shutdown.trigger();
+        // The exit status is irrelevant, because the caller already has an error to report.
         let _ = self.ended.await;
         self.network.shutdown().await;
     }
 }
 
-/// What the driver begins with.
-struct Agreement {
+/// The inputs for starting the driver and executor threads.
+struct ConsensusLauncher {
     chain: ChainIdentity,
     signer: Option<Secp256k1Signer>,
-    elsewhere: Option<SignerClient>,
+    remote_signer: Option<SignerClient>,
     files: Arc<Mutex<ConsensusFiles>>,
-    recovered: Recovered,
+    recovered: RecoveredState,
     events: NetworkEvents,
     early: Vec<NetworkEvent>,
     snapshots: Option<SnapshotStore>,
 }
 
-impl Agreement {
+impl ConsensusLauncher {
     #[allow(clippy::too_many_arguments)]
     fn start(
         self,
@@ -170,19 +177,20 @@ impl Agreement {
         runtime: Handle,
     ) -> Result<oneshot::Receiver<Result<(), NodeError>>, NodeError> {
         let storage = ledger.storage().clone();
-        let (jobs, waiting) = sync_channel(JOBS_MAX);
+        let (jobs, job_receiver) = sync_channel(JOBS_MAX);
         let (outcomes, results) = mpsc::unbounded_channel();
-        let here = self.signer.as_ref().map(Signer::public_key);
-        let public_key = here.or(self.elsewhere.as_ref().map(SignerClient::public_key));
+        let local_key = self.signer.as_ref().map(Signer::public_key);
+        let public_key = local_key.or(self.remote_signer.as_ref().map(SignerClient::public_key));
         let address = |key: Option<PublicKey>| key.as_ref().and_then(consensus_address);
         let own = address(public_key);
-        // A signer elsewhere knows itself what its key has signed.
-        let signatures = OwnSignatures::new(address(here), self.recovered.signing);
+        // A remote signer tracks its own signatures.
+        let signatures = DoppelgangerDetector::new(address(local_key), self.recovered.signing);
         let (settings, verifier) = (settings(self.chain, &network), Arc::new(Secp256k1Verifier::default()));
-        let machine = match self.elsewhere {
+        let machine = match self.remote_signer {
             Some(client) => {
                 remote::watch(client.clone(), view.clone(), outcomes.clone(), shutdown.clone());
-                let signer = remote::Elsewhere { client, files: self.files.clone(), runtime: runtime.clone() };
+                let signer =
+                    remote::RemoteValidatorSigner { client, files: self.files.clone(), runtime: runtime.clone() };
                 Machine::with_signer(settings, Box::new(signer), verifier, self.recovered)
             }
             None => {
@@ -204,7 +212,7 @@ impl Agreement {
             log: HeadLog::new(),
         };
         let first = executor.next_height()?;
-        let told = outcomes.clone();
+        let failures = outcomes.clone();
         let driver = Driver {
             machine,
             files: self.files,
@@ -222,48 +230,50 @@ impl Agreement {
             signatures,
             shutdown,
             runtime,
+            span: tracing::Span::none(),
             state: DriverState::default(),
         };
-        let spawned = |e: std::io::Error| NodeError::Stopped { part: "agreement", reason: e.to_string() };
+        let spawn_error = |e: std::io::Error| NodeError::Stopped { part: "consensus", reason: e.to_string() };
         let execute = move || {
-            // A validator that executes nothing more looks well from outside: the node ends instead, and is started again.
-            if catch_unwind(AssertUnwindSafe(|| executor.run(waiting))).is_err() {
+            // A validator with a dead executor would still look healthy, so stop the node and let its supervisor
+            // restart it.
+            if catch_unwind(AssertUnwindSafe(|| executor.run(job_receiver))).is_err() {
                 let reason = "its thread panicked".to_owned();
-                let _ = told.send(Outcome::Failed(NodeError::Stopped { part: "execution", reason }));
+                let _ = failures.send(JobOutcome::Failed(NodeError::Stopped { part: "execution", reason }));
             }
         };
-        thread::Builder::new().name("executor".into()).spawn(execute).map_err(spawned)?;
+        thread::Builder::new().name("executor".into()).spawn(execute).map_err(spawn_error)?;
         let (ended, result) = oneshot::channel();
         let early = self.early;
         thread::Builder::new()
             .name("consensus".into())
             .spawn(move || {
-                // Nobody listens any more if the node was dropped: then nobody needs to know.
+                // The receiver is gone only if the node was dropped.
                 let _ = ended.send(driver.run(first, early));
             })
-            .map_err(spawned)?;
+            .map_err(spawn_error)?;
         Ok(result)
     }
 }
 
-/// The machine's settings: a seed of this node's own, and no periods, since `Pace` keeps them.
-fn settings(chain: ChainIdentity, network: &NetworkHandle) -> Settings {
-    Settings {
+/// Returns the state machine's settings. Both periods are zero, because `BlockPacer` enforces them.
+fn settings(chain: ChainIdentity, network: &NetworkHandle) -> ConsensusSettings {
+    ConsensusSettings {
         chain,
         block_period_ms: 0,
         empty_block_period_ms: 0,
-        // Decides jitter and which peers are asked first: any number will do that differs from node to node.
+        // The seed affects only jitter and peer selection, so any value that differs between nodes will do.
         seed: network.peer_id().to_bytes().iter().fold(0, |seed, byte| seed.rotate_left(7) ^ u64::from(*byte)),
     }
 }
 
-/// The oldest block from which on all that are kept or backfilled have certificates: blocks that were imported have none.
+/// Returns the oldest block from which all stored or backfilled blocks have certificates. Imported blocks have none.
 fn earliest_certificate(storage: &Storage) -> Result<u64, StorageError> {
     let (head, first) = (storage.head().number(), storage.first_block().max(1));
     if head == 0 || storage.certificate(first)?.is_some() {
         return Ok(1);
     }
-    // Imported blocks come before decided ones: one boundary between them, found by halves.
+    // All imported blocks precede all decided blocks, so the boundary can be found by binary search.
     let (mut without, mut with) = (first, head.saturating_add(1));
     while with - without > 1 {
         let middle = without + (with - without) / 2;
@@ -275,26 +285,26 @@ fn earliest_certificate(storage: &Storage) -> Result<u64, StorageError> {
     Ok(with)
 }
 
-/// Whether the next block is decided by this key alone.
-fn is_alone(ledger: &Ledger, key: &PublicKey) -> Result<bool, NodeError> {
+/// Returns whether this key is the only validator of the next block.
+fn is_sole_validator(ledger: &Ledger, key: &PublicKey) -> Result<bool, NodeError> {
     let next = ledger.head().number().saturating_add(1);
     Ok(
         matches!(validators(ledger.spec(), ledger.storage(), next)?.as_slice(), [only] if only.public_key[..] == key[..]),
     )
 }
 
-/// The identities at the ends of addresses.
-fn peers_of(addresses: &[Multiaddr]) -> BTreeSet<PeerId> {
+/// Extracts the peer ID from the end of each address.
+fn peer_ids(addresses: &[Multiaddr]) -> BTreeSet<PeerId> {
     addresses.iter().filter_map(|address| address.to_string().rsplit('/').next()?.parse().ok()).collect()
 }
 
-/// Lists the peers again and again, for status and metrics.
+/// Periodically refreshes the peer list for the status and metrics.
 async fn list_peers(network: NetworkHandle, view: Arc<LocalView>, shutdown: Shutdown) {
-    let mut again = interval(PEERS_PERIOD);
+    let mut ticker = interval(PEERS_PERIOD);
     loop {
         tokio::select! {
-            () = shutdown.begun() => return,
-            _ = again.tick() => {}
+            () = shutdown.triggered() => return,
+            _ = ticker.tick() => {}
         }
         let Ok(peers) = network.peers().await else { return };
         metrics::peers(peers.len());

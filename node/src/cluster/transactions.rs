@@ -1,16 +1,16 @@
-//! Transactions between pools.
+//! Gossips transactions between transaction pools.
 //!
 //! ```text
-//!   rpc ──► told ──► batch of a few milliseconds ──► gossip
-//!                └─► kept until included; told again, a little at a time ──► gossip
-//!   gossip ──► batch ──► pool, by the same rules as a client's ──► verdict
+//!   rpc ──► broadcast queue ──► batch for a few milliseconds ──► gossip
+//!                           └─► track until included, rebroadcast with backoff ──► gossip
+//!   gossip ──► batch ──► pool, validated like a client's transaction ──► verdict
 //! ```
 use super::batch;
 use crate::{NodeError, metrics, shutdown::Shutdown};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{B256, Bytes, keccak256};
 use pervade_p2p::{
-    GossipMessage, Lane, NetworkEvent, NetworkHandle, Topic, Verdict, limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
+    EventQueue, GossipMessage, NetworkEvent, NetworkHandle, Topic, Verdict, limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
 };
 use pervade_txpool::{PoolError, TxPool};
 use std::{
@@ -20,139 +20,152 @@ use std::{
 };
 use tokio::{runtime::Handle, sync::mpsc, time::interval};
 
-/// Accepted transactions that wait to be told: a second of the busiest node.
-pub(super) const TOLD_MAX: usize = 16_384;
-/// Transactions that arrive in so short a time travel together.
-const GATHER: Duration = Duration::from_millis(5);
-/// What a message's list adds to its transactions, bytes.
+/// The capacity of the broadcast queue. It holds about one second of transactions at peak load.
+pub(super) const BROADCAST_QUEUE_MAX: usize = 16_384;
+/// The time for which transactions are collected into one batch.
+const BATCH_WINDOW: Duration = Duration::from_millis(5);
+/// The overhead of a message's RLP list header, in bytes.
 const LIST_BYTES: usize = 8;
-/// Told transactions that are remembered until they are in a block.
-const REMEMBERED_MAX: usize = 16_384;
-/// A transaction that waits for so long is told again: whoever proposes may have missed it. Then after twice as long, and so on.
-const TELL_AGAIN: Duration = Duration::from_secs(4);
-/// The longest such time.
-const TELL_AGAIN_MAX: Duration = Duration::from_secs(64);
-/// How often transactions are looked at for that: a turn.
-const TELL_AGAIN_PERIOD: Duration = Duration::from_secs(1);
-/// What a turn tells again at most, bytes: votes go the same way, and must find it free.
-const TELL_AGAIN_BYTES_MAX: usize = TRANSACTIONS_MESSAGE_BYTES_MAX - LIST_BYTES;
-/// And transactions: two messages of small ones.
-const TELL_AGAIN_TRANSACTIONS_MAX: usize = 2 * batch::BATCH_TRANSACTIONS_MAX;
+/// The maximum number of transactions tracked for rebroadcast.
+const TRACKED_MAX: usize = 16_384;
+/// The delay before the first rebroadcast, in case the proposer missed the transaction. It doubles after each
+/// rebroadcast.
+const REBROADCAST_DELAY: Duration = Duration::from_secs(4);
+/// The maximum delay between rebroadcasts.
+const REBROADCAST_DELAY_MAX: Duration = Duration::from_secs(64);
+/// The interval between rebroadcast passes.
+const REBROADCAST_PERIOD: Duration = Duration::from_secs(1);
+/// The maximum number of bytes per rebroadcast pass, so that transactions do not delay votes on the same connections.
+const REBROADCAST_BYTES_MAX: usize = TRANSACTIONS_MESSAGE_BYTES_MAX - LIST_BYTES;
+/// The maximum number of transactions per rebroadcast pass, which fills two messages.
+const REBROADCAST_TRANSACTIONS_MAX: usize = 2 * batch::BATCH_TRANSACTIONS_MAX;
 
-/// A transaction that was told, or that the pool's journal brought back: before the restart it may have been told, or not.
-struct Remembered {
+/// A transaction that is rebroadcast until it leaves the pool. It was either submitted locally or restored from the
+/// pool's journal.
+struct TrackedTransaction {
     hash: B256,
     encoded: Bytes,
-    told: Instant,
-    /// How long it waits from then on.
-    wait: Duration,
+    sent_at: Instant,
+    /// The delay before the next rebroadcast.
+    delay: Duration,
 }
 
-impl Remembered {
-    fn new(encoded: Bytes, told: Instant) -> Self {
-        Self { hash: keccak256(&encoded), encoded, told, wait: TELL_AGAIN }
+impl TrackedTransaction {
+    fn new(encoded: Bytes, sent_at: Instant) -> Self {
+        Self { hash: keccak256(&encoded), encoded, sent_at, delay: REBROADCAST_DELAY }
     }
 
-    /// It is time to tell it again.
+    /// Returns whether the transaction is due for a rebroadcast.
     fn is_due(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.told) >= self.wait
+        now.saturating_duration_since(self.sent_at) >= self.delay
     }
 
-    /// It is told again now, and then after twice as long.
-    fn tell(&mut self, now: Instant) -> Bytes {
-        (self.told, self.wait) = (now, self.wait.saturating_mul(2).min(TELL_AGAIN_MAX));
+    /// Records a rebroadcast, doubles the delay and returns the encoded transaction.
+    fn rebroadcast(&mut self, now: Instant) -> Bytes {
+        (self.sent_at, self.delay) = (now, self.delay.saturating_mul(2).min(REBROADCAST_DELAY_MAX));
         self.encoded.clone()
     }
 }
 
-/// Tells the network what the pool has accepted from clients.
-pub(super) async fn tell(mut told: mpsc::Receiver<Bytes>, network: NetworkHandle, pool: TxPool, shutdown: Shutdown) {
-    let mut remembered = brought_back(&pool);
-    let mut again = interval(TELL_AGAIN_PERIOD);
+/// Broadcasts the transactions that the pool accepted from local clients, until shutdown.
+pub(super) async fn broadcast(
+    mut queue: mpsc::Receiver<Bytes>,
+    network: NetworkHandle,
+    pool: TxPool,
+    shutdown: Shutdown,
+) {
+    let mut tracked = restored_transactions(&pool);
+    let mut ticker = interval(REBROADCAST_PERIOD);
     loop {
         let first = tokio::select! {
-            () = shutdown.begun() => {
-                // What was acknowledged last: the next start may be long after.
-                let last: Vec<_> = std::iter::from_fn(|| told.try_recv().ok()).collect();
+            () = shutdown.triggered() => {
+                // Flush the queue, because these transactions were acknowledged and the node may stay down for a long
+                // time.
+                let last: Vec<_> = std::iter::from_fn(|| queue.try_recv().ok()).collect();
                 return publish(&last, &network).await;
             }
-            first = told.recv() => first,
-            _ = again.tick() => {
-                tell_again(&mut remembered, &pool, &network).await;
+            first = queue.recv() => first,
+            _ = ticker.tick() => {
+                rebroadcast_overdue(&mut tracked, &pool, &network).await;
                 continue;
             }
         };
         let Some(first) = first else { return };
-        tokio::time::sleep(GATHER).await;
+        tokio::time::sleep(BATCH_WINDOW).await;
         let mut waiting = vec![first];
-        while waiting.len() < TOLD_MAX
-            && let Ok(next) = told.try_recv()
+        while waiting.len() < BROADCAST_QUEUE_MAX
+            && let Ok(next) = queue.try_recv()
         {
             waiting.push(next);
         }
         publish(&waiting, &network).await;
         let now = Instant::now();
-        remembered.extend(waiting.into_iter().map(|encoded| Remembered::new(encoded, now)));
-        while remembered.len() > REMEMBERED_MAX {
-            remembered.pop_front();
+        tracked.extend(waiting.into_iter().map(|encoded| TrackedTransaction::new(encoded, now)));
+        while tracked.len() > TRACKED_MAX {
+            tracked.pop_front();
         }
     }
 }
 
-/// What the pool holds at the start. Its peers hear of it once they had time to connect.
-fn brought_back(pool: &TxPool) -> VecDeque<Remembered> {
-    let (content, told) = (pool.content(), Instant::now());
-    let of_senders = content.pending.into_values().chain(content.queued.into_values());
-    let transactions = of_senders.flat_map(BTreeMap::into_values).take(REMEMBERED_MAX);
-    transactions.map(|pooled| Remembered::new(pooled.transaction.encoded_2718().into(), told)).collect()
+/// Returns the transactions that are in the pool at startup. They are broadcast after the initial delay, which gives
+/// peers time to connect.
+fn restored_transactions(pool: &TxPool) -> VecDeque<TrackedTransaction> {
+    let (content, sent_at) = (pool.content(), Instant::now());
+    let by_sender = content.pending.into_values().chain(content.queued.into_values());
+    let transactions = by_sender.flat_map(BTreeMap::into_values).take(TRACKED_MAX);
+    transactions.map(|pooled| TrackedTransaction::new(pooled.transaction.encoded_2718().into(), sent_at)).collect()
 }
 
-/// Forgets what is in a block, and tells again what has waited too long, once somebody hears it.
-async fn tell_again(remembered: &mut VecDeque<Remembered>, pool: &TxPool, network: &NetworkHandle) {
-    remembered.retain(|transaction| pool.sender(&transaction.hash).is_some());
+/// Stops tracking transactions that left the pool, and rebroadcasts overdue ones if any peer is connected.
+async fn rebroadcast_overdue(tracked: &mut VecDeque<TrackedTransaction>, pool: &TxPool, network: &NetworkHandle) {
+    tracked.retain(|transaction| pool.sender(&transaction.hash).is_some());
     if network.peer_count() > 0 {
-        let turn = next_turn(remembered, Instant::now(), |hash| pool.is_offered(hash));
-        publish(&turn, network).await;
+        let pass = next_pass(tracked, Instant::now(), |hash| pool.is_includable(hash));
+        publish(&pass, network).await;
     }
 }
 
-/// What is told again in this turn: what is due and the next block can take, up to the limits. It goes to the end of the
-/// queue, so that the rest comes first in the next turn.
-fn next_turn(remembered: &mut VecDeque<Remembered>, now: Instant, is_offered: impl Fn(&B256) -> bool) -> Vec<Bytes> {
-    let (mut turn, mut told) = (Vec::new(), Vec::new());
+/// Selects the transactions that are due and eligible for the next block, up to the limits of one pass. They move to
+/// the back of the queue, so that the others come first in the next pass.
+fn next_pass(
+    tracked: &mut VecDeque<TrackedTransaction>,
+    now: Instant,
+    is_includable: impl Fn(&B256) -> bool,
+) -> Vec<Bytes> {
+    let (mut pass, mut sent) = (Vec::new(), Vec::new());
     let (mut bytes, mut is_full) = (0_usize, false);
-    let mut rest = VecDeque::with_capacity(remembered.len());
-    for mut transaction in std::mem::take(remembered) {
-        if !is_full && transaction.is_due(now) && is_offered(&transaction.hash) {
+    let mut rest = VecDeque::with_capacity(tracked.len());
+    for mut transaction in std::mem::take(tracked) {
+        if !is_full && transaction.is_due(now) && is_includable(&transaction.hash) {
             bytes = bytes.saturating_add(batch::encoded_bytes(&transaction.encoded));
-            is_full = bytes > TELL_AGAIN_BYTES_MAX || turn.len() == TELL_AGAIN_TRANSACTIONS_MAX;
+            is_full = bytes > REBROADCAST_BYTES_MAX || pass.len() == REBROADCAST_TRANSACTIONS_MAX;
             if !is_full {
-                turn.push(transaction.tell(now));
-                told.push(transaction);
+                pass.push(transaction.rebroadcast(now));
+                sent.push(transaction);
                 continue;
             }
         }
         rest.push_back(transaction);
     }
-    rest.extend(told);
-    *remembered = rest;
-    turn
+    rest.extend(sent);
+    *tracked = rest;
+    pass
 }
 
-/// Publishes transactions in as few messages as they fit.
+/// Publishes transactions in as few messages as possible.
 async fn publish(transactions: &[Bytes], network: &NetworkHandle) {
     let mut rest = transactions;
     while !rest.is_empty() {
         let (message, others) = rest.split_at(fitting(rest));
         rest = others;
         if let Err(error) = network.publish(Topic::Transactions, batch::encode(message).0).await {
-            metrics::transactions_untold(message.len() as u64);
-            tracing::debug!(%error, transactions = message.len(), "transactions are not told");
+            metrics::transactions_dropped(message.len() as u64);
+            tracing::debug!(%error, transactions = message.len(), "failed to broadcast transactions");
         }
     }
 }
 
-/// How many of the first transactions fit one message; at least one.
+/// Returns how many of the leading transactions fit into one message. The result is at least one.
 fn fitting(transactions: &[Bytes]) -> usize {
     let mut bytes = LIST_BYTES;
     let fits = |transaction: &&Bytes| {
@@ -162,13 +175,19 @@ fn fitting(transactions: &[Bytes]) -> usize {
     transactions.iter().take(batch::BATCH_TRANSACTIONS_MAX).take_while(fits).count().max(1)
 }
 
-/// Takes the others' transactions into the pool, on a thread of its own: recovering senders is work.
-pub(super) fn take(mut lane: Lane, network: NetworkHandle, pool: TxPool, runtime: Handle) -> Result<(), NodeError> {
+/// Spawns a thread that adds gossiped transactions to the pool. It needs its own thread because sender recovery is
+/// CPU-intensive.
+pub(super) fn spawn_receiver(
+    mut queue: EventQueue,
+    network: NetworkHandle,
+    pool: TxPool,
+    runtime: Handle,
+) -> Result<(), NodeError> {
     thread::Builder::new()
         .name("transactions".into())
         .spawn(move || {
-            // Ends when the network does.
-            while let Some(event) = runtime.block_on(lane.recv()) {
+            // The loop ends when the network shuts down.
+            while let Some(event) = runtime.block_on(queue.recv()) {
                 if let NetworkEvent::Message(message) = event {
                     let verdict = admit(&message, &pool);
                     network.validate(message.token, verdict);
@@ -176,7 +195,7 @@ pub(super) fn take(mut lane: Lane, network: NetworkHandle, pool: TxPool, runtime
             }
         })
         .map(|_| ())
-        .map_err(|e| NodeError::Stopped { part: "transactions of peers", reason: e.to_string() })
+        .map_err(|e| NodeError::Stopped { part: "transaction gossip", reason: e.to_string() })
 }
 
 fn admit(message: &GossipMessage, pool: &TxPool) -> Verdict {
@@ -185,22 +204,25 @@ fn admit(message: &GossipMessage, pool: &TxPool) -> Verdict {
     for encoded in transactions {
         match pool.admit_gossip(encoded) {
             Ok(_) => {
-                metrics::transactions_heard(1);
+                metrics::transactions_received(1);
                 verdict = Verdict::Accept;
             }
             Err(error) if is_senders_fault(&error) => {
-                tracing::debug!(peer = %message.peer, %error, "a peer told of an invalid transaction");
+                tracing::debug!(peer = %message.peer, %error, "peer sent an invalid transaction");
                 return Verdict::Reject;
             }
-            // Known, or not for this pool now. A pool that failed stops the node by itself.
+            // The transaction is already known or is not acceptable to this pool now. A fatal pool error stops the node
+            // elsewhere.
             Err(_) => {}
         }
     }
     verdict
 }
 
-/// The transaction can be valid nowhere on this chain, so that no honest node's pool has accepted it. What depends on a
-/// node's settings or head is not here, and the pool judges it last: else honest nodes would ban each other.
+/// Returns whether the transaction is invalid on every node of this chain, so that no honest peer would forward it.
+///
+/// Errors that depend on a node's settings or head must not be listed here, and the pool must check them last.
+/// Otherwise honest nodes would ban each other.
 fn is_senders_fault(error: &PoolError) -> bool {
     matches!(
         error,
@@ -232,7 +254,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn messages_are_filled_to_their_limits() {
+    fn fills_messages_up_to_limits() {
         let one = |bytes: usize| Bytes::from(vec![0xff; bytes]);
         assert_eq!(fitting(&vec![one(100); 10]), 10);
         assert_eq!(fitting(&vec![one(100); batch::BATCH_TRANSACTIONS_MAX + 1]), batch::BATCH_TRANSACTIONS_MAX);
@@ -270,77 +292,78 @@ mod tests {
     }
 
     #[test]
-    fn what_the_journal_brought_back_is_told_again() {
+    fn tracks_transactions_restored_from_journal() {
         let (network, spec, storage) = chain();
         let journal = MemoryJournal::default();
         let open = || TxPool::open_in_memory(&journal, spec.clone(), storage.clone(), PoolConfig::default()).unwrap();
-        // The second waits for one that never came.
+        // The second transaction has a nonce gap, so it is queued.
         let transactions = [0, 2].map(|nonce| {
             let transaction = transfer(&spec, nonce);
             let signature = network.accounts[0].sign_hash_sync(&transaction.signature_hash()).unwrap();
             encoded(transaction, signature)
         });
         let pool = open();
-        assert!(brought_back(&pool).is_empty());
+        assert!(restored_transactions(&pool).is_empty());
         for transaction in &transactions {
             pool.admit(transaction).unwrap();
         }
         drop(pool);
         journal.restart(usize::MAX);
-        let told: Vec<_> = brought_back(&open()).into_iter().map(|one| (one.hash, one.encoded)).collect();
-        assert_eq!(told, transactions.map(|transaction| (keccak256(&transaction), transaction)));
+        let restored: Vec<_> = restored_transactions(&open()).into_iter().map(|one| (one.hash, one.encoded)).collect();
+        assert_eq!(restored, transactions.map(|transaction| (keccak256(&transaction), transaction)));
     }
 
     #[test]
-    fn what_waits_is_told_again_ever_more_seldom() {
-        let begun = Instant::now();
-        let mut waiting = Remembered::new(Bytes::from_static(b"transaction"), begun);
-        let mut told = Vec::new();
+    fn rebroadcast_delay_doubles_up_to_cap() {
+        let start = Instant::now();
+        let mut waiting = TrackedTransaction::new(Bytes::from_static(b"transaction"), start);
+        let mut seconds = Vec::new();
         for second in 0..200 {
-            let now = begun + Duration::from_secs(second);
+            let now = start + Duration::from_secs(second);
             if waiting.is_due(now) {
-                waiting.tell(now);
-                told.push(second);
+                waiting.rebroadcast(now);
+                seconds.push(second);
             }
         }
-        assert_eq!(told, [4, 12, 28, 60, 124, 188]);
+        assert_eq!(seconds, [4, 12, 28, 60, 124, 188]);
     }
 
     #[test]
-    fn a_turn_tells_again_a_little_of_what_can_be_executed_and_the_rest_comes_next() {
-        let begun = Instant::now();
-        let large = |byte: u8| Remembered::new(Bytes::from(vec![byte; 100 * 1024]), begun);
-        let mut remembered: VecDeque<_> = (0..5).map(large).collect();
-        let waits = remembered[0].hash;
-        let mut turn = |second| {
-            let turn = next_turn(&mut remembered, begun + Duration::from_secs(second), |hash| *hash != waits);
-            turn.iter().map(|transaction| transaction[0]).collect::<Vec<_>>()
+    fn rebroadcast_pass_is_limited_and_round_robin() {
+        let start = Instant::now();
+        let large = |byte: u8| TrackedTransaction::new(Bytes::from(vec![byte; 100 * 1024]), start);
+        let mut tracked: VecDeque<_> = (0..5).map(large).collect();
+        let ineligible = tracked[0].hash;
+        let mut pass = |second| {
+            let pass = next_pass(&mut tracked, start + Duration::from_secs(second), |hash| *hash != ineligible);
+            pass.iter().map(|transaction| transaction[0]).collect::<Vec<_>>()
         };
-        assert!(turn(3).is_empty());
-        assert_eq!(turn(4), [1, 2]);
-        assert_eq!(turn(5), [3, 4]);
-        assert!(turn(6).is_empty());
-        assert_eq!(turn(20), [1, 2]);
-        assert_eq!(turn(21), [3, 4]);
-        assert_eq!(remembered.len(), 5);
+        assert!(pass(3).is_empty());
+        assert_eq!(pass(4), [1, 2]);
+        assert_eq!(pass(5), [3, 4]);
+        assert!(pass(6).is_empty());
+        assert_eq!(pass(20), [1, 2]);
+        assert_eq!(pass(21), [3, 4]);
+        assert_eq!(tracked.len(), 5);
 
-        let small = |_| Remembered::new(Bytes::from_static(b"transaction"), begun);
-        let mut remembered: VecDeque<_> = (0..3 * batch::BATCH_TRANSACTIONS_MAX).map(small).collect();
-        let turn = next_turn(&mut remembered, begun + TELL_AGAIN, |_| true);
-        assert_eq!((turn.len(), remembered.len()), (TELL_AGAIN_TRANSACTIONS_MAX, 3 * batch::BATCH_TRANSACTIONS_MAX));
+        let small = |_| TrackedTransaction::new(Bytes::from_static(b"transaction"), start);
+        let mut tracked: VecDeque<_> = (0..3 * batch::BATCH_TRANSACTIONS_MAX).map(small).collect();
+        let pass = next_pass(&mut tracked, start + REBROADCAST_DELAY, |_| true);
+        assert_eq!((pass.len(), tracked.len()), (REBROADCAST_TRANSACTIONS_MAX, 3 * batch::BATCH_TRANSACTIONS_MAX));
     }
 
     #[test]
-    fn a_transaction_that_is_only_late_is_nobodys_fault() {
+    fn stale_transaction_is_not_senders_fault() {
         assert!(is_senders_fault(&PoolError::Signature));
         for error in [PoolError::AlreadyKnown, PoolError::Underpriced, PoolError::NonceTooLow { next: 2, nonce: 1 }] {
             assert!(!is_senders_fault(&error), "{error}");
         }
     }
 
-    /// A node forwards what it accepts. One that rejects it as its sender's fault bans the node that forwarded it.
+    /// A node forwards what it accepts, and is penalized by any peer that considers the transaction invalid. All nodes
+    /// must therefore agree on which transactions are invalid.
     #[test]
-    fn nodes_with_other_settings_agree_whose_fault_a_transaction_is() {
+    fn sender_fault_is_independent_of_pool_settings() {
         let (network, spec, storage) = chain();
         let open = |min_tip, unprotected| {
             let config = PoolConfig { min_tip, unprotected, ..PoolConfig::default() };
@@ -352,13 +375,13 @@ mod tests {
         let new = transfer(&spec, 0);
         let foreign = TxEip1559 { chain_id: spec.chain_id() + 1, ..new.clone() };
         let sign = |hash: B256| network.accounts[0].sign_hash_sync(&hash).unwrap();
-        // Its s is too high.
-        let wrong = Signature::new(U256::from(1), U256::MAX >> 1, false);
+        // The `s` value of this signature is too high.
+        let invalid = Signature::new(U256::from(1), U256::MAX >> 1, false);
         let cases = [
             (encoded(old.clone(), sign(old.signature_hash())), false),
-            (encoded(old, wrong), true),
+            (encoded(old, invalid), true),
             (encoded(new.clone(), sign(new.signature_hash())), false),
-            (encoded(new, wrong), true),
+            (encoded(new, invalid), true),
             (encoded(foreign.clone(), sign(foreign.signature_hash())), true),
         ];
         for (index, (transaction, is_fault)) in cases.iter().enumerate() {

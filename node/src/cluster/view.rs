@@ -1,10 +1,10 @@
-//! What the node knows of its cluster, for JSON-RPC, metrics and probes.
+//! The node's view of consensus and of its peers, for JSON-RPC, metrics and health probes.
 use alloy_primitives::{Address, Bytes};
 use parking_lot::RwLock;
-use pervade_consensus::SilenceReason;
+use pervade_consensus::SigningDisabledReason;
 use pervade_p2p::{Direction, NetworkHandle, PeerId, PeerInfo};
 use pervade_rpc::{
-    ClusterStatus, ClusterView, NetworkAnswer, NetworkControl, PeerConnection, PeerStatus, ProposerStatus, StallStatus,
+    ClusterStatus, ClusterView, CommandFuture, NetworkControl, PeerConnection, PeerStatus, ProposerStatus, StallStatus,
     SyncProgress,
 };
 use pervade_storage::RecoveredBlock;
@@ -15,53 +15,53 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Blocks that a node may be behind the best head of its peers and still count as in step: heads travel, and a block is
-/// decided here a moment later than there.
+/// The number of blocks that a node may lag behind its peers and still count as synced. Nodes decide at slightly
+/// different times, so a small lag is normal.
 pub const BEHIND_BLOCKS: u64 = 3;
-/// How often the peers are listed.
+/// The interval between refreshes of the peer list.
 pub(super) const PEERS_PERIOD: Duration = Duration::from_secs(1);
 
-/// The node's own view; shared by its parts.
+/// The consensus and peer status, shared between the node's components.
 pub struct LocalView {
     network: NetworkHandle,
-    /// What the driver says.
-    agreement: RwLock<Agreement>,
+    /// The consensus status, which the driver updates.
+    consensus: RwLock<ConsensusStatus>,
     peers: RwLock<Vec<PeerStatus>>,
-    /// Those that are trusted, or validators.
+    /// The trusted and validator peers.
     protected: RwLock<BTreeSet<PeerId>>,
     head: AtomicU64,
     highest: AtomicU64,
     starting: AtomicU64,
     behind: AtomicBool,
     earliest: u64,
-    told: mpsc::Sender<Bytes>,
+    broadcast_queue: mpsc::Sender<Bytes>,
     validator: RwLock<Option<Address>>,
 }
 
-/// Height, round and step, and what went wrong.
+/// The current consensus position and any detected problems.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Agreement {
+pub(super) struct ConsensusStatus {
     pub(super) height: u64,
     pub(super) round: u32,
     pub(super) step: &'static str,
     pub(super) missed_blocks: u64,
     pub(super) clock_skew_ms: Option<i64>,
-    pub(super) silence: Silence,
-    /// Whether a signer elsewhere answers; `None`: the key is here.
-    pub(super) signer_answers: Option<bool>,
+    pub(super) signing: SigningStatus,
+    /// Whether the remote signer is reachable, or `None` if there is no remote signer.
+    pub(super) signer_is_connected: Option<bool>,
     pub(super) stall: Option<StallStatus>,
     pub(super) proposers: Proposers,
 }
 
-/// Validators of which something was noticed: as many as sets of some years have.
+/// The maximum number of validators with proposer statistics. It covers years of validator set changes.
 const PROPOSERS_MAX: usize = 1_024;
 
-/// What was noticed of validators in their turns, by consensus address.
+/// Proposer statistics, by consensus address.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Proposers(BTreeMap<Address, ProposerStatus>);
 
 impl Proposers {
-    /// The entry of a validator. Who is one too many takes the place of another.
+    /// Returns a validator's entry, creating it if necessary. At the limit, a new entry evicts another one.
     pub(super) fn entry(&mut self, address: Address) -> &mut ProposerStatus {
         if self.0.len() >= PROPOSERS_MAX && !self.0.contains_key(&address) {
             self.0.pop_first();
@@ -70,33 +70,38 @@ impl Proposers {
     }
 }
 
-/// The last height at which this validator did not sign, and why, until one at which it does.
+/// The last height at which signing was disabled and the reason, or `None` while the validator signs.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Silence(Option<(u64, SilenceReason)>);
+pub(super) struct SigningStatus(Option<(u64, SigningDisabledReason)>);
 
-impl Silence {
-    /// It does not sign at a height. True if it did before, or did not for another reason.
-    pub(super) fn begins(&mut self, height: u64, reason: SilenceReason) -> bool {
+impl SigningStatus {
+    /// Records that signing is disabled at a height. Returns `true` if it was enabled before or the reason has changed.
+    pub(super) fn on_disabled(&mut self, height: u64, reason: SigningDisabledReason) -> bool {
         let before = self.0.replace((height, reason));
         before.is_none_or(|(_, earlier)| earlier != reason)
     }
 
-    /// Why it does not sign, if so.
-    pub(super) fn reason(&self) -> Option<SilenceReason> {
+    /// Returns the reason why signing is disabled, if it is.
+    pub(super) fn reason(&self) -> Option<SigningDisabledReason> {
         self.0.map(|(_, reason)| reason)
     }
 
-    /// There is a round of a height. True if it was silent until that height.
-    pub(super) fn ends(&mut self, height: u64) -> bool {
+    /// Records that a round started at `height`. Returns `true` if signing was disabled only at earlier heights and has
+    /// now resumed.
+    pub(super) fn on_round(&mut self, height: u64) -> bool {
         self.0.take_if(|(last, _)| *last < height).is_some()
     }
 }
 
 impl LocalView {
-    pub(super) fn new(network: NetworkHandle, head: u64, earliest: u64, told: mpsc::Sender<Bytes>) -> Self {
+    pub(super) fn new(network: NetworkHandle, head: u64, earliest: u64, broadcast_queue: mpsc::Sender<Bytes>) -> Self {
         Self {
             network,
-            agreement: RwLock::new(Agreement { height: head.saturating_add(1), step: "waiting", ..Default::default() }),
+            consensus: RwLock::new(ConsensusStatus {
+                height: head.saturating_add(1),
+                step: "waiting",
+                ..Default::default()
+            }),
             peers: RwLock::default(),
             protected: RwLock::default(),
             head: AtomicU64::new(head),
@@ -104,55 +109,57 @@ impl LocalView {
             starting: AtomicU64::new(head),
             behind: AtomicBool::new(false),
             earliest,
-            told,
+            broadcast_queue,
             validator: RwLock::default(),
         }
     }
 
-    /// The node answers for a head that is not the network's.
+    /// Returns whether the local head is more than [`BEHIND_BLOCKS`] behind the network's.
     pub fn is_behind(&self) -> bool {
         self.behind.load(Ordering::Relaxed)
     }
 
-    /// What is waited for, if no block was decided for long.
+    /// Returns the details of the current consensus stall, if there is one.
     pub fn stall(&self) -> Option<StallStatus> {
-        self.agreement.read().stall.clone()
+        self.consensus.read().stall.clone()
     }
 
-    /// This node's account in the set of the present height.
+    /// Sets this node's account in the current validator set.
     pub(super) fn set_validator(&self, account: Option<Address>) {
         if *self.validator.read() != account {
             *self.validator.write() = account;
         }
     }
 
-    /// Oldest block that this node serves with its certificate, if it keeps blocks from `first` on.
+    /// Returns the oldest block that this node can serve with a certificate, given that `first` is its oldest stored
+    /// block.
     pub(super) fn earliest(&self, first: u64) -> u64 {
         self.earliest.max(first)
     }
 
-    /// Changes what the driver says.
-    pub(super) fn update<T>(&self, change: impl FnOnce(&mut Agreement) -> T) -> T {
-        change(&mut self.agreement.write())
+    /// Applies a change to the consensus status.
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut ConsensusStatus) -> T) -> T {
+        change(&mut self.consensus.write())
     }
 
-    /// A block became the head.
+    /// Records a new head block.
     pub(super) fn committed(&self, block: &RecoveredBlock) {
         self.head.store(block.number(), Ordering::Relaxed);
-        self.judge();
+        self.update_sync_status();
     }
 
-    /// What the connected peers claim to have.
-    pub(super) fn on_claims<'a>(&self, heads: impl Iterator<Item = (&'a PeerId, u64)> + Clone) {
+    /// Updates the sync target from the heads that the connected peers claim. If any trusted or validator peers are
+    /// connected, only their heads count.
+    pub(super) fn on_peer_heads<'a>(&self, heads: impl Iterator<Item = (&'a PeerId, u64)> + Clone) {
         let protected = self.protected.read();
         let trusted: Vec<u64> =
             heads.clone().filter(|(peer, _)| protected.contains(peer)).map(|(_, head)| head).collect();
         let claims = if trusted.is_empty() { heads.map(|(_, head)| head).collect() } else { trusted };
-        self.highest.store(believed(claims), Ordering::Relaxed);
-        self.judge();
+        self.highest.store(credible_head(claims), Ordering::Relaxed);
+        self.update_sync_status();
     }
 
-    fn judge(&self) {
+    fn update_sync_status(&self) {
         let (head, highest) = (self.head.load(Ordering::Relaxed), self.highest.load(Ordering::Relaxed));
         let behind = highest.saturating_sub(head) > BEHIND_BLOCKS;
         if behind && !self.behind.swap(true, Ordering::Relaxed) {
@@ -178,29 +185,32 @@ impl LocalView {
     }
 }
 
-/// The highest head that more than a third claim to have: one of them is honest.
-fn believed(mut claims: Vec<u64>) -> u64 {
+/// Returns the highest head that more than a third of the peers have reached, so that at least one of them is honest.
+fn credible_head(mut claims: Vec<u64>) -> u64 {
     claims.sort_unstable_by(|a, b| b.cmp(a));
     claims.get(claims.len() / 3).copied().unwrap_or_default()
 }
 
 impl ClusterView for LocalView {
     fn status(&self) -> ClusterStatus {
-        let agreement = self.agreement.read().clone();
+        let consensus = self.consensus.read().clone();
         let validator = *self.validator.read();
         ClusterStatus {
-            role: if validator.is_some() { "validator" } else { "follower" },
+            role: if validator.is_some() { "validator" } else { "follower" }.into(),
             validator,
             peer_id: self.network.peer_id().to_string(),
-            height: agreement.height,
-            round: agreement.round,
-            step: agreement.step,
-            missed_blocks: agreement.missed_blocks,
-            silent: agreement.silence.reason().map(super::notices::silence),
-            clock_skew_ms: agreement.clock_skew_ms,
-            signer: agreement.signer_answers.map(|answers| if answers { "connected" } else { "away" }),
-            stall: agreement.stall,
-            proposers: agreement.proposers.0.into_values().collect(),
+            height: consensus.height,
+            round: consensus.round,
+            step: consensus.step.into(),
+            missed_blocks: consensus.missed_blocks,
+            not_signing_reason: consensus.signing.reason().map(super::notices::describe_reason).map(Into::into),
+            clock_skew_ms: consensus.clock_skew_ms,
+            signer: consensus
+                .signer_is_connected
+                .map(|is_connected| if is_connected { "connected" } else { "disconnected" })
+                .map(Into::into),
+            stall: consensus.stall,
+            proposers: consensus.proposers.0.into_values().collect(),
             peers: self.peers.read().clone(),
         }
     }
@@ -218,9 +228,10 @@ impl ClusterView for LocalView {
     }
 
     fn publish(&self, encoded: Bytes) {
-        // A full queue: the pool has it, and a validator proposes it itself when its turn comes.
-        if self.told.try_send(encoded).is_err() {
-            crate::metrics::transactions_untold(1);
+        // If the queue is full, the transaction stays in the local pool, and a validator includes it in its own next
+        // proposal.
+        if self.broadcast_queue.try_send(encoded).is_err() {
+            crate::metrics::transactions_dropped(1);
         }
     }
 }
@@ -230,23 +241,23 @@ impl NetworkControl for LocalView {
         self.network.listen_addresses().iter().map(ToString::to_string).collect()
     }
 
-    fn connections(&self) -> NetworkAnswer<'_, Vec<PeerConnection>> {
+    fn connections(&self) -> CommandFuture<'_, Vec<PeerConnection>> {
         Box::pin(async {
             let peers = self.network.peers().await.map_err(|error| error.to_string())?;
             Ok(peers.into_iter().map(connection).collect())
         })
     }
 
-    fn add_peer(&self, address: String) -> NetworkAnswer<'_, ()> {
+    fn add_peer(&self, address: String) -> CommandFuture<'_, ()> {
         Box::pin(async move {
-            let parsed = address.parse().map_err(|error| format!("`{address}` is no address of a peer: {error}"))?;
+            let parsed = address.parse().map_err(|error| format!("invalid peer address `{address}`: {error}"))?;
             self.network.add_peer(parsed).await.map(|_| ()).map_err(|error| error.to_string())
         })
     }
 
-    fn remove_peer(&self, peer_id: String) -> NetworkAnswer<'_, ()> {
+    fn remove_peer(&self, peer_id: String) -> CommandFuture<'_, ()> {
         Box::pin(async move {
-            let parsed = peer_id.parse().map_err(|error| format!("`{peer_id}` is no peer's identity: {error}"))?;
+            let parsed = peer_id.parse().map_err(|error| format!("invalid peer ID `{peer_id}`: {error}"))?;
             self.network.remove_peer(parsed).await.map_err(|error| error.to_string())
         })
     }
@@ -266,38 +277,38 @@ fn connection(peer: PeerInfo) -> PeerConnection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use SilenceReason::{HeightForbidden, LogDamaged};
+    use SigningDisabledReason::{HeightForbidden, WalCorrupt};
 
     #[test]
-    fn proposers_are_remembered_up_to_their_limit() {
+    fn limits_tracked_proposers() {
         let mut proposers = Proposers::default();
         for index in 0..=PROPOSERS_MAX as u64 {
-            proposers.entry(Address::left_padding_from(&index.to_be_bytes())).missed_turns += 1;
+            proposers.entry(Address::left_padding_from(&index.to_be_bytes())).missed_slots += 1;
         }
         assert_eq!(proposers.0.len(), PROPOSERS_MAX);
         let last = Address::left_padding_from(&(PROPOSERS_MAX as u64).to_be_bytes());
-        proposers.entry(last).missed_turns += 1;
-        assert_eq!(proposers.entry(last).missed_turns, 2);
+        proposers.entry(last).missed_slots += 1;
+        assert_eq!(proposers.entry(last).missed_slots, 2);
     }
 
     #[test]
-    fn silence_is_told_once_for_each_reason_and_so_is_its_end() {
-        let mut silence = Silence::default();
-        assert!(!silence.ends(4));
-        assert!(silence.begins(5, HeightForbidden));
-        assert!(!silence.ends(5), "a round of the silent height");
-        assert!(!silence.begins(6, HeightForbidden));
-        assert!(silence.begins(6, LogDamaged));
-        assert!(silence.ends(7) && !silence.ends(8));
-        assert!(silence.begins(9, LogDamaged));
+    fn reports_each_disable_reason_and_resumption_once() {
+        let mut signing = SigningStatus::default();
+        assert!(!signing.on_round(4));
+        assert!(signing.on_disabled(5, HeightForbidden));
+        assert!(!signing.on_round(5), "signing is still disabled at this height");
+        assert!(!signing.on_disabled(6, HeightForbidden));
+        assert!(signing.on_disabled(6, WalCorrupt));
+        assert!(signing.on_round(7) && !signing.on_round(8));
+        assert!(signing.on_disabled(9, WalCorrupt));
     }
 
     #[test]
-    fn a_third_of_the_peers_can_claim_what_they_like() {
-        assert_eq!(believed(Vec::new()), 0);
-        assert_eq!(believed(vec![7]), 7);
-        assert_eq!(believed(vec![5, u64::MAX, 6]), 6);
-        assert_eq!(believed(vec![5, u64::MAX, 6, 7]), 7);
-        assert_eq!(believed(vec![u64::MAX, u64::MAX, 5, 6, 7, 4, 3]), 7);
+    fn sync_target_tolerates_one_third_of_false_claims() {
+        assert_eq!(credible_head(Vec::new()), 0);
+        assert_eq!(credible_head(vec![7]), 7);
+        assert_eq!(credible_head(vec![5, u64::MAX, 6]), 6);
+        assert_eq!(credible_head(vec![5, u64::MAX, 6, 7]), 7);
+        assert_eq!(credible_head(vec![u64::MAX, u64::MAX, 5, 6, 7, 4, 3]), 7);
     }
 }

@@ -1,4 +1,4 @@
-//! Jobs of the executor, and what becomes of them.
+//! The messages between the driver and the executor.
 use crate::{NodeError, pacing::Pacing};
 use alloy_primitives::B256;
 use bytes::Bytes;
@@ -6,45 +6,56 @@ use pervade_consensus::{DecidedBlock, Event, StartHeight};
 use std::sync::mpsc::SyncSender;
 use tokio::sync::mpsc;
 
-/// Jobs that wait for the executor. The machine has one block to build and a few to validate at a time.
+/// The capacity of the job queue. The state machine has at most one block to build and a few to validate at a time.
 pub(super) const JOBS_MAX: usize = 64;
 
-/// What the executor is to do.
+/// A job for the executor.
 #[derive(Debug)]
 pub(super) enum Job {
     /// Build a block on the head.
     Build { height: u64, round: u32, budget_ms: u64 },
-    /// Check and execute a block.
+    /// Validate and execute a block.
     Validate { height: u64, block_hash: B256, body: Bytes },
-    /// Commit a block, and fetched ones after it as far as they are valid.
+    /// Commit a block, followed by the longest valid prefix of the downloaded blocks after it.
     Decide { decided: DecidedBlock, following: Vec<DecidedBlock> },
 }
 
-/// What comes back to the driver.
+impl Job {
+    /// Returns the height that the job is for. For a commit of several blocks, that is the height of the first one.
+    pub(super) fn height(&self) -> u64 {
+        match self {
+            Self::Build { height, .. } | Self::Validate { height, .. } => *height,
+            Self::Decide { decided, .. } => decided.certificate.height,
+        }
+    }
+}
+
+/// The result of background work, which is sent to the driver.
 #[derive(Debug)]
-pub(super) enum Outcome {
-    /// Something for the machine.
+pub(super) enum JobOutcome {
+    /// An event for the state machine.
     Event(Event),
-    /// A block with so many transactions became the head.
+    /// A block with this many transactions became the head.
     Committed { transactions: usize, next: NextHeight },
-    /// The signer elsewhere answers again.
-    SignerBack,
-    /// The node must stop.
+    /// The remote signer is reachable again.
+    SignerReconnected,
+    /// A fatal error occurred.
     Failed(NodeError),
 }
 
-/// The height after the head, and when it is due.
+/// The parameters and timing of the height after the head.
 #[derive(Debug)]
 pub(super) struct NextHeight {
-    /// What the machine is told.
+    /// The payload of the state machine's `StartHeight` event.
     pub(super) start: StartHeight,
-    /// The chain's periods at this height.
+    /// The chain's block periods at this height.
     pub(super) pacing: Pacing,
-    /// When the protocol's own work needs a block, Unix seconds.
+    /// The time at which scheduled calls require a block, in Unix seconds.
     pub(super) due_s: Option<u64>,
 }
 
-/// To the executor.
-pub(super) type Jobs = SyncSender<Job>;
-/// To the driver. Bounded by what it answers: every job, request and storage read gives one outcome.
-pub(super) type Outcomes = mpsc::UnboundedSender<Outcome>;
+/// The channel to the executor.
+pub(super) type JobSender = SyncSender<Job>;
+/// The channel to the driver. It is implicitly bounded, because each job, request and storage read produces at most one
+/// outcome.
+pub(super) type OutcomeSender = mpsc::UnboundedSender<JobOutcome>;

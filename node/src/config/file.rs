@@ -1,15 +1,15 @@
-//! The configuration file, TOML.
+//! Parses the TOML configuration file.
 use super::*;
 use serde::Deserialize;
 use std::{net::IpAddr, path::PathBuf};
 
-/// Largest configuration file, bytes: one with every key is below 4 KiB.
+/// The maximum size of a configuration file in bytes. A file with every key is smaller than 4 KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The file's shape.
+/// The schema of the configuration file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-struct File {
+struct ConfigFile {
     chain: Option<PathBuf>,
     datadir: Option<PathBuf>,
     gcmode: Option<GcMode>,
@@ -40,21 +40,21 @@ struct File {
     log: LogOptions,
 }
 
-/// Reads a configuration file. Relative paths in it are relative to the working directory, as on the command line.
+/// Reads a configuration file. As on the command line, relative paths are resolved against the working directory.
 pub(super) fn read(path: &Path) -> Result<NodeOptions, NodeError> {
-    let wrong = |reason: String| NodeError::ConfigFile { file: path.to_owned(), reason };
-    let bytes = std::fs::metadata(path).map_err(|e| wrong(e.to_string()))?.len();
+    let invalid = |reason: String| NodeError::ConfigFile { file: path.to_owned(), reason };
+    let bytes = std::fs::metadata(path).map_err(|e| invalid(e.to_string()))?.len();
     if bytes > FILE_BYTES_MAX {
-        return Err(wrong(format!("is {bytes} bytes long: more than {FILE_BYTES_MAX}, so no configuration file")));
+        return Err(invalid(format!("the file has {bytes} bytes, more than the limit of {FILE_BYTES_MAX}")));
     }
-    let text = std::fs::read_to_string(path).map_err(|e| wrong(e.to_string()))?;
-    parse(&text).map_err(wrong)
+    let text = std::fs::read_to_string(path).map_err(|e| invalid(e.to_string()))?;
+    parse(&text).map_err(invalid)
 }
 
 fn parse(text: &str) -> Result<NodeOptions, String> {
-    let file: File = toml::from_str(text).map_err(|e| e.to_string().trim_end().to_owned())?;
+    let file: ConfigFile = toml::from_str(text).map_err(|e| e.to_string().trim_end().to_owned())?;
     if file.verbosity.is_some_and(|level| level > 5) {
-        return Err("verbosity: is not between 0 and 5".into());
+        return Err("verbosity: must be between 0 and 5".into());
     }
     Ok(NodeOptions {
         chain: ChainOptions { chain: file.chain, datadir: file.datadir },
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sections_follow_the_dots_of_the_flags() {
+    fn dotted_flags_map_to_sections() {
         let options = parse(
             "chain = \"g.json\"\ncache = 8\n[http]\nenabled = true\napi = [\"eth\"]\n[dev]\nperiod = \"500ms\"\n",
         )
@@ -99,12 +99,12 @@ mod tests {
         assert_eq!(options.chain.chain, Some("g.json".into()));
         assert_eq!(options.store.cache, Some(8));
         assert_eq!(options.http.enabled, Some(true));
-        assert_eq!(options.http.api, Some(List::of(&["eth"])));
+        assert_eq!(options.http.api, Some(List::new(&["eth"])));
         assert_eq!(options.dev.period.unwrap().0.as_millis(), 500);
     }
 
     #[test]
-    fn an_unknown_key_is_named_with_its_line() {
+    fn reports_unknown_key_with_line() {
         for text in ["chian = \"x\"", "[http]\nprot = 1", "[htpp]\nport = 1"] {
             let error = parse(text).unwrap_err();
             assert!(error.contains("unknown field") && error.contains("line"), "{error}");
@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_value_is_refused() {
+    fn rejects_mistyped_value() {
         for text in ["cache = \"much\"", "[http]\nport = 70000", "[rpc]\nevmtimeout = \"5 parsecs\"", "verbosity = 9"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn the_printed_configuration_is_read_back_as_it_is() {
+    fn dumped_config_round_trips() {
         for dev in [true, false] {
             let mut options = NodeOptions::default();
             options.dev.enabled = Some(dev);

@@ -1,4 +1,5 @@
-//! What an operator may turn: read from the command line, the environment, a file, and defaults, in this order.
+//! The node's settings. The command line takes precedence over the environment, then the configuration file, then the
+//! defaults.
 mod file;
 mod options;
 mod section;
@@ -28,136 +29,136 @@ use std::{
     path::Path,
 };
 
-/// Most accounts that `--dev.accounts` makes: each costs a key derivation at start-up.
+/// The maximum value of `--dev.accounts`. Each account costs a key derivation at startup.
 const DEV_ACCOUNTS_MAX: u32 = 10_000;
-/// Longest history window: what numbers of blocks stay far from overflow with.
+/// The maximum history window in blocks. It keeps block number arithmetic far from overflow.
 const HISTORY_BLOCKS_MAX: u64 = 1 << 40;
-/// Largest cache: a typing error above it, megabytes.
+/// The maximum cache size in megabytes. A larger value is assumed to be a typo.
 const CACHE_MB_MAX: usize = 1 << 20;
-/// Bytes of a megabyte, as `--cache` counts.
+/// The number of bytes in a megabyte, as `--cache` counts them.
 const MEGABYTE: usize = 1 << 20;
-/// Wei of an ether.
+/// The number of wei in one ether.
 const WEI_PER_ETHER: f64 = 1e18;
 
-/// What one source (the command line with the environment, or the file) says about a node.
+/// The settings from one source: either the command line and environment, or the configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct NodeOptions {
-    /// Chain and data directory.
+    /// The chain and the data directory.
     #[command(flatten, next_help_heading = "Chain and storage")]
     pub chain: ChainOptions,
-    /// How the directory is kept.
+    /// The storage settings.
     #[command(flatten, next_help_heading = "Chain and storage")]
     pub store: StoreOptions,
-    /// How much history is kept.
+    /// The history retention settings.
     #[command(flatten, next_help_heading = "Chain and storage")]
     pub history: HistoryOptions,
-    /// The validator's key.
+    /// The validator settings.
     #[command(flatten, next_help_heading = "Validator and operator")]
     pub validator: ValidatorOptions,
-    /// Password file and metrics.
+    /// The password file, metrics server and IPC socket.
     #[command(flatten, next_help_heading = "Validator and operator")]
     pub operator: OperatorOptions,
-    /// The gateway inside the node.
+    /// The embedded gateway.
     #[command(flatten, next_help_heading = "Gateway")]
     pub gateway: GatewayOptions,
-    /// The network between nodes.
-    #[command(flatten, next_help_heading = "Network between nodes")]
+    /// The peer-to-peer network.
+    #[command(flatten, next_help_heading = "Peer-to-peer network")]
     pub network: NetworkOptions,
-    /// JSON-RPC over HTTP.
+    /// The JSON-RPC server over HTTP.
     #[command(flatten, next_help_heading = "JSON-RPC")]
     pub http: HttpOptions,
-    /// JSON-RPC over WebSocket.
+    /// The JSON-RPC server over WebSocket.
     #[command(flatten, next_help_heading = "JSON-RPC")]
     pub ws: WsOptions,
-    /// Costs of one request.
+    /// The JSON-RPC limits and access settings.
     #[command(flatten, next_help_heading = "JSON-RPC")]
     pub rpc: RpcOptions,
-    /// The pool's limits.
+    /// The transaction pool limits.
     #[command(flatten, next_help_heading = "Transaction pool")]
     pub txpool: TxpoolOptions,
     /// The development network.
     #[command(flatten, next_help_heading = "Development network")]
     pub dev: DevOptions,
-    /// Logging flags belong to all commands: the command line puts them here after parsing.
+    /// The logging settings. Their flags are global, so the CLI fills this in after parsing.
     #[clap(skip)]
     pub log: LogOptions,
-    /// See `log`.
+    /// The log verbosity. Like `log`, it is filled in after parsing.
     #[clap(skip)]
     pub verbosity: VerbosityOptions,
 }
 
-/// The settings that hold. Serialized, it is a configuration file.
+/// The effective settings. They serialize to a valid configuration file.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct NodeConfig {
-    /// Chain and data directory.
+    /// The chain and the data directory.
     #[serde(flatten)]
     pub chain: ChainConfig,
-    /// How the directory is kept.
+    /// The storage settings.
     #[serde(flatten)]
     pub store: StoreConfig,
-    /// Password file and metrics.
+    /// The password file, metrics server and IPC socket.
     #[serde(flatten)]
     pub operator: OperatorConfig,
-    /// The network between nodes.
+    /// The peer-to-peer network.
     #[serde(flatten)]
     pub network: NetworkSettings,
-    /// How much is logged.
+    /// The log verbosity.
     #[serde(flatten)]
     pub verbosity: VerbosityConfig,
-    /// How much history is kept.
+    /// The history retention settings.
     pub history: HistoryConfig,
-    /// The validator's key.
+    /// The validator settings.
     pub validator: ValidatorConfig,
-    /// The gateway inside the node.
+    /// The embedded gateway.
     pub gateway: GatewaySettings,
-    /// JSON-RPC over HTTP.
+    /// The JSON-RPC server over HTTP.
     pub http: HttpConfig,
-    /// JSON-RPC over WebSocket.
+    /// The JSON-RPC server over WebSocket.
     pub ws: WsConfig,
-    /// Costs of one request.
-    pub rpc: RpcCosts,
-    /// The pool's limits.
+    /// The JSON-RPC limits and access settings.
+    pub rpc: RpcSettings,
+    /// The transaction pool limits.
     pub txpool: TxpoolConfig,
     /// The development network.
     pub dev: DevConfig,
-    /// Where log lines go.
+    /// The log format and destination.
     pub log: LogConfig,
 }
 
 impl NodeOptions {
-    /// These settings, and those of `below` where these say nothing.
+    /// Fills the unset settings from `fallback`.
     #[must_use]
-    pub fn or(self, below: Self) -> Self {
+    pub fn or(self, fallback: Self) -> Self {
         Self {
-            chain: self.chain.or(below.chain),
-            store: self.store.or(below.store),
-            history: self.history.or(below.history),
-            validator: self.validator.or(below.validator),
-            operator: self.operator.or(below.operator),
-            gateway: self.gateway.or(below.gateway),
-            network: self.network.or(below.network),
-            http: self.http.or(below.http),
-            ws: self.ws.or(below.ws),
-            rpc: self.rpc.or(below.rpc),
-            txpool: self.txpool.or(below.txpool),
-            dev: self.dev.or(below.dev),
-            log: self.log.or(below.log),
-            verbosity: self.verbosity.or(below.verbosity),
+            chain: self.chain.or(fallback.chain),
+            store: self.store.or(fallback.store),
+            history: self.history.or(fallback.history),
+            validator: self.validator.or(fallback.validator),
+            operator: self.operator.or(fallback.operator),
+            gateway: self.gateway.or(fallback.gateway),
+            network: self.network.or(fallback.network),
+            http: self.http.or(fallback.http),
+            ws: self.ws.or(fallback.ws),
+            rpc: self.rpc.or(fallback.rpc),
+            txpool: self.txpool.or(fallback.txpool),
+            dev: self.dev.or(fallback.dev),
+            log: self.log.or(fallback.log),
+            verbosity: self.verbosity.or(fallback.verbosity),
         }
     }
 
-    /// Lays these settings over the file's and the defaults, and checks the result.
+    /// Merges these settings with the file and the defaults, and validates the result.
     ///
     /// # Errors
-    /// The file cannot be read or has an unknown or mistyped key; a value is out of range; two settings contradict
-    /// each other.
+    /// Returns an error if the file cannot be read or has an unknown or mistyped key, a value is out of range, or two
+    /// settings conflict.
     pub fn resolve(self, file: Option<&Path>) -> Result<NodeConfig, NodeError> {
         let all = match file {
             Some(file) => self.or(file::read(file)?),
             None => self,
         };
         let dev = all.dev.enabled.unwrap_or(false);
-        // Who says where to listen wants it to listen.
+        // Setting a WebSocket address or port enables the server.
         let ws_named = all.ws.addr.is_some() || all.ws.port.is_some();
         let ws = WsOptions { enabled: all.ws.enabled.or(ws_named.then_some(true)), ..all.ws };
         let config = NodeConfig {
@@ -182,73 +183,82 @@ impl NodeOptions {
 }
 
 impl GatewaySettings {
-    /// Whether there is to be a gateway.
-    pub fn is_wanted(&self) -> bool {
+    /// Returns whether the embedded gateway is enabled.
+    pub fn is_enabled(&self) -> bool {
         self.config.is_some() || !self.allow.0.is_empty()
     }
 }
 
 impl NodeConfig {
     fn check(&self) -> Result<(), NodeError> {
-        let wrong = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
+        let invalid = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
         if self.dev.enabled && self.chain.chain.is_some() {
-            return wrong("dev", "makes its own chain: leave --chain out".into());
+            return invalid("dev", "creates its own chain; remove --chain".into());
         }
         if self.dev.enabled && (self.validator.key.is_some() || self.validator.signer.is_some()) {
-            return wrong("dev", "has its own validator: leave --validator.key and --validator.signer out".into());
+            return invalid("dev", "uses a built-in validator; remove --validator.key and --validator.signer".into());
         }
         if self.validator.key.is_some() && self.validator.signer.is_some() {
-            return wrong("validator.signer", "has the key: leave --validator.key out".into());
+            return invalid(
+                "validator.signer",
+                "conflicts with --validator.key; the remote signer holds the key".into(),
+            );
         }
         if self.validator.signer.is_none()
             && (self.validator.signer_cert.is_some() || self.validator.signer_ca.is_some())
         {
-            return wrong("validator.signer-cert", "needs --validator.signer: the process that has the key".into());
+            return invalid(
+                "validator.signer-cert",
+                "requires --validator.signer: set the address of the remote signer".into(),
+            );
         }
         if !self.dev.enabled && self.chain.datadir.is_none() {
-            return wrong("datadir", "is missing: say where the chain is kept (or use --dev)".into());
+            return invalid("datadir", "is required; specify a data directory or use --dev".into());
         }
-        if !self.gateway.is_wanted() && self.gateway.key.is_some() {
-            return wrong("gateway.key", "needs --gateway or --gateway.allow: what the gateway may reach".into());
+        if !self.gateway.is_enabled() && self.gateway.key.is_some() {
+            return invalid("gateway.key", "requires --gateway or --gateway.allow to enable the gateway".into());
         }
         if self.network.backfill.is_some() && self.history.chain.is_some() {
-            return wrong("backfill", "fetches the blocks that --history.chain removes: leave one of them out".into());
+            return invalid(
+                "backfill",
+                "conflicts with --history.chain, which would prune the downloaded blocks; remove one of them".into(),
+            );
         }
         if self.dev.accounts > DEV_ACCOUNTS_MAX {
-            return wrong("dev.accounts", format!("{} is more than {DEV_ACCOUNTS_MAX}", self.dev.accounts));
+            return invalid("dev.accounts", format!("{} exceeds the maximum of {DEV_ACCOUNTS_MAX}", self.dev.accounts));
         }
         if self.dev.enabled && !(params::GAS_LIMIT_MIN..=params::GAS_LIMIT_MAX).contains(&self.dev.gaslimit) {
-            let (least, most) = (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX);
-            return wrong("dev.gaslimit", format!("{} is not between {least} and {most}", self.dev.gaslimit));
+            let (min, max) = (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX);
+            return invalid("dev.gaslimit", format!("{} is not between {min} and {max}", self.dev.gaslimit));
         }
-        // To geth 0 is no limit.
+        // In geth, 0 means unlimited. Reject it here instead of silently failing every call.
         if self.rpc.gascap == 0 {
-            return wrong("rpc.gascap", "0 lets no call run: name the most gas of one".into());
+            return invalid("rpc.gascap", "must be greater than 0; an unlimited gas cap is not supported".into());
         }
         if self.rpc.evmtimeout.0.is_zero() {
-            return wrong("rpc.evmtimeout", "0 lets no call run: name the longest time of one".into());
+            return invalid("rpc.evmtimeout", "must be greater than 0; an unlimited timeout is not supported".into());
         }
         if !self.rpc.txfeecap.is_finite() || self.rpc.txfeecap < 0.0 {
-            return wrong("rpc.txfeecap", format!("{} is no amount of ether", self.rpc.txfeecap));
+            return invalid("rpc.txfeecap", format!("{} is not a valid amount of ether", self.rpc.txfeecap));
         }
         if self.rpc.tls_key.is_some() && self.rpc.tls_cert.is_none() {
-            return wrong("rpc.tls-key", "needs --rpc.tls-cert: the certificate that it is of".into());
+            return invalid("rpc.tls-key", "requires --rpc.tls-cert".into());
         }
         if self.log.quiet && self.verbosity.verbosity > 3 {
-            return wrong("log.quiet", "contradicts a --verbosity above 3".into());
+            return invalid("log.quiet", "conflicts with a --verbosity above 3".into());
         }
         if self.txpool.accountslots == 0 || self.txpool.globalslots == 0 || self.txpool.globalbytes == 0 {
-            return wrong("txpool", "accountslots, globalslots and globalbytes must be above 0".into());
+            return invalid("txpool", "accountslots, globalslots and globalbytes must be greater than 0".into());
         }
         self.network_config(Path::new(""))?;
         self.proxies()?;
         storage_options(&self.store, &self.history).map(drop)
     }
 
-    /// Settings of the network between nodes; what it keeps is in `datadir`.
+    /// Returns the peer-to-peer network configuration, with its files in `datadir`.
     ///
     /// # Errors
-    /// An address is none.
+    /// Returns an error if a peer address is invalid.
     pub fn network_config(&self, datadir: &Path) -> Result<NetworkConfig, NodeError> {
         let settings = &self.network;
         let nodekey = settings.nodekey.clone().unwrap_or_else(|| datadir.join("nodekey"));
@@ -266,25 +276,25 @@ impl NodeConfig {
         })
     }
 
-    /// The process that has the validator's key, if it is not this one.
+    /// Returns the remote signer's settings, if one is configured.
     pub fn signer(&self) -> Option<SignerSettings> {
         let ValidatorConfig { signer, signer_cert, signer_ca, .. } = self.validator.clone();
         let tls = signer_cert.zip(signer_ca).map(|(certificate, authorities)| TlsFiles { certificate, authorities });
         signer.map(|address| SignerSettings { address, tls })
     }
 
-    /// Options of the database.
+    /// Returns the database options.
     ///
     /// # Errors
-    /// A value out of range.
+    /// Returns an error if a value is out of range.
     pub fn storage_options(&self) -> Result<StorageOptions, NodeError> {
         storage_options(&self.store, &self.history)
     }
 
-    /// Options of the servers.
+    /// Returns the configuration of the JSON-RPC servers.
     ///
     /// # Errors
-    /// A proxy is no address; the file of API keys, or the certificate, is refused.
+    /// Returns an error if a proxy address, the API key file or the TLS certificate is invalid.
     pub fn rpc_config(&self) -> Result<RpcConfig, NodeError> {
         let keys = self.rpc.keys.as_deref().map(read_api_keys).transpose()?;
         let key = |certificate| self.rpc.tls_key.as_deref().unwrap_or(certificate);
@@ -301,12 +311,13 @@ impl NodeConfig {
             http_corsdomain: self.http.corsdomain.0.clone(),
             http_vhosts: self.http.vhosts.0.clone(),
             ws_origins: self.ws.origins.0.clone(),
-            page: self.http.page,
+            explorer: self.http.explorer,
             limits: RpcLimits {
                 connections_max: files::for_clients(self.network.max_peers),
                 call_gas_max: self.rpc.gascap,
                 call_time_max: self.rpc.evmtimeout.0,
-                // Checked to be finite and not negative; a cap beyond 128 bits of wei is none.
+                // `check` ensures that the value is finite and not negative. The cast saturates, which is effectively
+                // no cap.
                 transaction_fee_max: U256::from((self.rpc.txfeecap * WEI_PER_ETHER) as u128),
                 ..RpcLimits::default()
             },
@@ -315,13 +326,13 @@ impl NodeConfig {
 
     fn proxies(&self) -> Result<Vec<IpAddr>, NodeError> {
         let parse = |text: &String| {
-            let reason = format!("`{text}` is no IP address");
+            let reason = format!("`{text}` is not an IP address");
             text.parse().map_err(|_| NodeError::Setting { setting: "rpc.proxies", reason })
         };
         self.rpc.proxies.0.iter().map(parse).collect()
     }
 
-    /// Limits of the pool.
+    /// Returns the transaction pool configuration.
     pub fn pool_config(&self) -> PoolConfig {
         PoolConfig {
             sender_transactions_max: self.txpool.accountslots,
@@ -338,24 +349,24 @@ impl NodeConfig {
 fn addresses(setting: &'static str, list: &List) -> Result<Vec<Multiaddr>, NodeError> {
     let parse = |text: &String| {
         text.parse().map_err(|_| {
-            let reason = format!("`{text}` is no address such as /ip4/192.0.2.1/tcp/30303/p2p/ID");
+            let reason = format!("`{text}` is not a multiaddress such as /ip4/192.0.2.1/tcp/30303/p2p/ID");
             NodeError::Setting { setting, reason }
         })
     };
     list.0.iter().map(parse).collect()
 }
 
-/// Options of the database, for commands that are no node.
+/// Returns the database options for commands that open a data directory without running a node.
 ///
 /// # Errors
-/// A value out of range.
+/// Returns an error if a value is out of range or the settings conflict.
 pub fn storage_options(store: &StoreConfig, history: &HistoryConfig) -> Result<StorageOptions, NodeError> {
     if history.blocks == 0 || history.blocks > HISTORY_BLOCKS_MAX {
         let reason = format!("{} is not between 1 and {HISTORY_BLOCKS_MAX}", history.blocks);
         return Err(NodeError::Setting { setting: "history.blocks", reason });
     }
     if history.chain.is_some() && store.gcmode == GcMode::Archive {
-        let reason = "an archive (--gcmode archive) keeps all blocks".to_owned();
+        let reason = "conflicts with --gcmode archive, which keeps all blocks".to_owned();
         return Err(NodeError::Setting { setting: "history.chain", reason });
     }
     if store.cache == 0 || store.cache > CACHE_MB_MAX {

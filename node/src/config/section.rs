@@ -1,11 +1,14 @@
-//! The macro behind every group of settings: one declaration gives the flag, the environment variable, the key of the
-//! configuration file and the default, so that the four cannot drift apart.
+//! The macro that declares a group of settings.
+//!
+//! One declaration defines the flag, the environment variable, the configuration key and the default, so they cannot
+//! drift apart.
 
 /// Declares a group of settings as two types.
 ///
-/// `$options` has an `Option` for each setting: what one source (command line and environment, or file) says.
-/// `$config` has the values that hold. `$options::or` lays one source over another, `$options::or_defaults` ends it.
-/// Defaults may depend on whether the node is a development node, which the expression sees as the name in brackets.
+/// `$options` has an `Option` for each setting and represents one source: the command line and environment, or the
+/// file. `$config` holds the effective values. `$options::or` merges two sources, and `$options::or_defaults` applies
+/// the defaults. A default expression can use the identifier in parentheses to check whether the node runs with
+/// `--dev`.
 macro_rules! section {
     (
         $(#[$section_meta:meta])*
@@ -16,7 +19,7 @@ macro_rules! section {
     ) => {
         $(#[$section_meta])*
         ///
-        /// What one source says; see the type without `Options` for what holds.
+        /// Holds the values from one source. Unset values are `None`.
         #[derive(Debug, Clone, Default, PartialEq, clap::Args, serde::Deserialize)]
         #[serde(deny_unknown_fields, rename_all = "kebab-case")]
         pub struct $options {
@@ -42,17 +45,17 @@ macro_rules! section {
         }
 
         impl $options {
-            /// These settings, and those of `below` where these say nothing.
+            /// Fills the unset settings from `fallback`.
             #[must_use]
-            pub fn or(self, below: Self) -> Self {
+            pub fn or(self, fallback: Self) -> Self {
                 Self {
-                    $( $s_name: self.$s_name.or(below.$s_name), )*
-                    $( $v_name: self.$v_name.or(below.$v_name), )*
-                    $( $o_name: self.$o_name.or(below.$o_name), )*
+                    $( $s_name: self.$s_name.or(fallback.$s_name), )*
+                    $( $v_name: self.$v_name.or(fallback.$v_name), )*
+                    $( $o_name: self.$o_name.or(fallback.$o_name), )*
                 }
             }
 
-            /// The settings that hold: defaults where nothing was said.
+            /// Returns the effective settings, with defaults for the unset ones.
             #[must_use]
             #[allow(unused_variables)]
             pub fn or_defaults(self, $dev: bool) -> $config {

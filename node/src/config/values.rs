@@ -1,62 +1,62 @@
-//! Types of settings that are written the same way on the command line, in the environment and in the file.
+//! Value types that have the same syntax on the command line, in the environment and in the configuration file.
 use clap::ValueEnum;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, net::IpAddr, str::FromStr, time::Duration};
 
-/// Words separated by commas; an array of strings in the file.
+/// A comma-separated list. The configuration file also accepts an array of strings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct List(pub Vec<String>);
 
 impl List {
-    /// A list of these words.
-    pub fn of(words: &[&str]) -> Self {
-        Self(words.iter().map(|word| (*word).to_owned()).collect())
+    /// Creates a list from the given items.
+    pub fn new(items: &[&str]) -> Self {
+        Self(items.iter().map(|item| (*item).to_owned()).collect())
     }
 }
 
 impl FromStr for List {
     type Err = std::convert::Infallible;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Ok(Self(text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect()))
+        Ok(Self(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()))
     }
 }
 
 impl<'de> Deserialize<'de> for List {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Words;
-        impl<'de> de::Visitor<'de> for Words {
+        struct ListVisitor;
+        impl<'de> de::Visitor<'de> for ListVisitor {
             type Value = List;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an array of strings, or a string with commas")
+                f.write_str("an array of strings or a comma-separated string")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<List, E> {
                 text.parse().map_err(E::custom)
             }
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut words: A) -> Result<List, A::Error> {
+            fn visit_seq<A: de::SeqAccess<'de>>(self, mut items: A) -> Result<List, A::Error> {
                 let mut list = Vec::new();
-                while let Some(word) = words.next_element()? {
-                    list.push(word);
+                while let Some(item) = items.next_element()? {
+                    list.push(item);
                 }
                 Ok(List(list))
             }
         }
-        deserializer.deserialize_any(Words)
+        deserializer.deserialize_any(ListVisitor)
     }
 }
 
-/// A length of time: `250ms`, `5s`, `2m`, `3h`, or a plain number of seconds (`1`, `0.5`).
+/// A duration such as `250ms`, `5s`, `2m` or `3h`. A plain number (`1`, `0.5`) means seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Period(pub Duration);
 
 impl Period {
-    /// So many seconds.
+    /// Creates a period from a number of seconds.
     pub const fn seconds(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
 }
 
-/// Longest time that a setting may state: a year. Longer ones are typing errors, and overflow instants.
+/// The maximum duration of a setting: one year. A longer one is assumed to be a typo and could overflow an `Instant`.
 const PERIOD_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 impl FromStr for Period {
@@ -72,7 +72,7 @@ impl FromStr for Period {
             "h" => 3600.0,
             other => return Err(format!("unknown unit `{other}`: use ms, s, m or h")),
         };
-        let number: f64 = number.parse().map_err(|_| format!("`{text}` is no length of time, such as 500ms or 2s"))?;
+        let number: f64 = number.parse().map_err(|_| format!("`{text}` is not a duration such as 500ms or 2s"))?;
         let period = Duration::try_from_secs_f64(number * unit_seconds).map_err(|e| e.to_string())?;
         if period > PERIOD_MAX {
             return Err(format!("`{text}` is longer than a year"));
@@ -98,11 +98,11 @@ impl Serialize for Period {
 
 impl<'de> Deserialize<'de> for Period {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Time;
-        impl de::Visitor<'_> for Time {
+        struct PeriodVisitor;
+        impl de::Visitor<'_> for PeriodVisitor {
             type Value = Period;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a length of time such as \"500ms\", or a number of seconds")
+                f.write_str("a duration such as \"500ms\", or a number of seconds")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Period, E> {
                 text.parse().map_err(E::custom)
@@ -114,19 +114,19 @@ impl<'de> Deserialize<'de> for Period {
                 seconds.to_string().parse().map_err(E::custom)
             }
         }
-        deserializer.deserialize_any(Time)
+        deserializer.deserialize_any(PeriodVisitor)
     }
 }
 
-/// `extip:IP`: an address that others know this node by, as geth and reth write it.
+/// The node's public address, written as `extip:IP` like in geth and reth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExternalAddress(pub IpAddr);
 
 impl FromStr for ExternalAddress {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let address = text.strip_prefix("extip:").ok_or_else(|| format!("`{text}` does not begin with extip:"))?;
-        address.parse().map(Self).map_err(|_| format!("`{address}` is no IP address"))
+        let address = text.strip_prefix("extip:").ok_or_else(|| format!("`{text}` does not start with extip:"))?;
+        address.parse().map(Self).map_err(|_| format!("`{address}` is not an IP address"))
     }
 }
 
@@ -148,35 +148,35 @@ impl<'de> Deserialize<'de> for ExternalAddress {
     }
 }
 
-/// How much historical state is kept.
+/// The retention mode for historical state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GcMode {
-    /// State of the latest blocks (`history.blocks`).
+    /// Keep the state of recent blocks (`history.blocks`).
     Full,
-    /// State of every block.
+    /// Keep the state of every block.
     Archive,
 }
 
-/// How a new data directory begins.
+/// The initial sync strategy of a new data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SyncMode {
-    /// With a snapshot if the chain is long and nothing needs its beginning, else with the genesis.
+    /// Use a snapshot if the chain is long and its history is not needed. Otherwise start from genesis.
     Auto,
-    /// With a snapshot from peers.
+    /// Download a snapshot from peers.
     Snap,
-    /// With the genesis: every block is executed.
+    /// Execute every block from genesis.
     Full,
 }
 
-/// How log lines are written.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_period_takes_units_and_plain_seconds() {
+    fn period_parses_units_and_plain_seconds() {
         for (text, ms) in [("500ms", 500), ("2s", 2000), ("1", 1000), ("0.5", 500), ("3m", 180_000), ("0", 0)] {
             assert_eq!(text.parse::<Period>().unwrap().0.as_millis(), ms, "{text}");
         }
@@ -195,14 +195,14 @@ mod tests {
     }
 
     #[test]
-    fn a_period_is_printed_as_it_is_read() {
+    fn period_display_round_trips() {
         for text in ["500ms", "2s", "0s"] {
             assert_eq!(text.parse::<Period>().unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn an_external_address_is_written_as_geth_writes_it() {
+    fn external_address_uses_geth_syntax() {
         let address: ExternalAddress = "extip:192.0.2.7".parse().unwrap();
         assert_eq!(address.to_string(), "extip:192.0.2.7");
         for text in ["192.0.2.7", "extip:", "upnp", "extip:node.example"] {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_forgives_spaces_and_empty_words() {
-        assert_eq!("eth, net,,web3 ".parse::<List>().unwrap(), List::of(&["eth", "net", "web3"]));
+    fn list_ignores_whitespace_and_empty_items() {
+        assert_eq!("eth, net,,web3 ".parse::<List>().unwrap(), List::new(&["eth", "net", "web3"]));
     }
 }

@@ -1,4 +1,4 @@
-//! Keystore files: checked field by field before any cryptography sees them.
+//! Reads and writes keystore files. Every field is validated before the file is decrypted.
 use super::secret::check_mode;
 use crate::NodeError;
 use alloy_primitives::{Address, hex};
@@ -11,66 +11,66 @@ use std::{
     path::Path,
 };
 
-/// Largest keystore file, bytes: a usual one is below 1 KiB.
+/// The maximum size of a keystore file in bytes. A typical one is smaller than 1 KiB.
 const KEYSTORE_BYTES_MAX: u64 = 64 << 10;
-/// Most memory that a keystore's scrypt parameters may ask for: four times what geth's own take.
+/// The maximum memory in bytes that a keystore's scrypt parameters may require, four times geth's default.
 const SCRYPT_BYTES_MAX: u64 = 1 << 30;
-/// Most parallel lanes of scrypt: they multiply the time.
+/// The maximum scrypt parallelism, which multiplies the decryption time.
 const SCRYPT_LANES_MAX: u64 = 64;
-/// Most rounds of PBKDF2: some ten seconds.
+/// The maximum number of PBKDF2 rounds, which take about ten seconds.
 const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
 
 /// Decrypts a keystore.
 ///
 /// # Errors
-/// The file cannot be read, is no version 3 keystore (the field is named), or the password is wrong.
+/// Returns an error if the file cannot be read, is not a valid version 3 keystore, or the password is wrong.
 pub fn read_keystore(file: &Path, password: &str) -> Result<PrivateKeySigner, NodeError> {
     let json = read_json(file)?;
-    Fields { file, json: &json }.check()?;
+    KeystoreValidator { file, json: &json }.check()?;
     let signer = PrivateKeySigner::decrypt_keystore(file, password).map_err(|e| {
         let reason = e.to_string();
         let reason =
-            if reason.contains("Mac Mismatch") { "wrong password, or the file is damaged".into() } else { reason };
-        wrong(file, "crypto", reason)
+            if reason.contains("Mac Mismatch") { "wrong password, or the file is corrupt".into() } else { reason };
+        invalid(file, "crypto", reason)
     })?;
-    match stored_address_of(&json) {
+    match address_field(&json) {
         Some(address) if address != signer.address() => {
-            let reason = format!("says {address}, but the key's account is {}", signer.address());
-            Err(wrong(file, "address", reason))
+            let reason = format!("is {address}, but the key belongs to {}", signer.address());
+            Err(invalid(file, "address", reason))
         }
         _ => Ok(signer),
     }
 }
 
-/// The account that a keystore states in the clear, without decrypting it; `None` if it states none.
+/// Returns the plaintext `address` field of a keystore without decrypting it, or `None` if the field is absent.
 ///
 /// # Errors
-/// The file cannot be read or is no version 3 keystore.
+/// Returns an error if the file cannot be read or is not a valid version 3 keystore.
 pub fn stored_address(file: &Path) -> Result<Option<Address>, NodeError> {
     let json = read_json(file)?;
-    Fields { file, json: &json }.check()?;
-    Ok(stored_address_of(&json))
+    KeystoreValidator { file, json: &json }.check()?;
+    Ok(address_field(&json))
 }
 
-/// Encrypts a key into a new file that only its owner may read. An existing file is never overwritten.
+/// Encrypts a key into a new file that only its owner can read. An existing file is never overwritten.
 ///
 /// # Errors
-/// The file exists or cannot be written.
+/// Returns an error if the file exists or cannot be written.
 pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) -> Result<(), NodeError> {
     if file.exists() {
-        return Err(wrong(file, "file", "exists already: name another, or move it away".into()));
+        return Err(invalid(file, "file", "already exists: choose another path or move the file".into()));
     }
     let name = file.file_name().and_then(|name| name.to_str());
-    let name = name.ok_or_else(|| wrong(file, "file", "is no file name".into()))?;
+    let name = name.ok_or_else(|| invalid(file, "file", "is not a valid file name".into()))?;
     let parent = file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(parent).map_err(NodeError::file("create", parent))?;
 
-    // The encrypting library writes its file itself, readable for all: it does so in a directory nobody else can enter.
+    // The keystore library creates a world-readable file, so let it write into a private directory.
     let private = parent.join(format!(".{name}.{}", std::process::id()));
     DirBuilder::new().mode(0o700).create(&private).map_err(NodeError::file("create", &private))?;
     let written = encrypt_in(&private, name, signer, password, file);
     let linked = written.and_then(|()| {
-        // A hard link fails where a rename would overwrite.
+        // Unlike a rename, a hard link fails if the target exists.
         fs::hard_link(private.join(name), file).map_err(NodeError::file("create", file))?;
         File::open(parent).and_then(|dir| dir.sync_all()).map_err(NodeError::file("sync", parent))
     });
@@ -81,12 +81,12 @@ pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) ->
 fn encrypt_in(dir: &Path, name: &str, signer: &PrivateKeySigner, password: &str, file: &Path) -> Result<(), NodeError> {
     let secret = signer.to_bytes();
     PrivateKeySigner::encrypt_keystore(dir, &mut OsRng, secret, password, Some(name))
-        .map_err(|e| wrong(file, "crypto", e.to_string()))?;
+        .map_err(|e| invalid(file, "crypto", e.to_string()))?;
     let path = dir.join(name);
     fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(NodeError::file("protect", file))?;
     let mut json = read_json(&path)?;
     if let Some(object) = json.as_object_mut() {
-        // geth's and other tools' keystores state the account, without 0x.
+        // geth and other tools store the address without the 0x prefix.
         object.insert("address".into(), Value::String(hex::encode(signer.address())));
     }
     fs::write(&path, json.to_string()).map_err(NodeError::file("write", file))?;
@@ -97,56 +97,56 @@ fn read_json(file: &Path) -> Result<Value, NodeError> {
     check_mode(file, "file")?;
     let bytes = fs::metadata(file).map_err(NodeError::file("read", file))?.len();
     if bytes > KEYSTORE_BYTES_MAX {
-        return Err(wrong(file, "file", format!("is {bytes} bytes long: too long for a keystore")));
+        return Err(invalid(file, "file", format!("has {bytes} bytes, which is too large for a keystore")));
     }
     let text = fs::read(file).map_err(NodeError::file("read", file))?;
-    serde_json::from_slice(&text).map_err(|e| wrong(file, "file", format!("is no JSON: {e}")))
+    serde_json::from_slice(&text).map_err(|e| invalid(file, "file", format!("is not valid JSON: {e}")))
 }
 
-fn stored_address_of(json: &Value) -> Option<Address> {
+fn address_field(json: &Value) -> Option<Address> {
     json.get("address")?.as_str()?.parse().ok()
 }
 
-fn wrong(file: &Path, field: &str, reason: String) -> NodeError {
+fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
     NodeError::Key { file: file.to_owned(), field: field.to_owned(), reason }
 }
 
-/// A keystore's JSON while it is checked. The decrypting library takes lengths and parameters on trust.
-struct Fields<'a> {
+/// Validates the JSON of a keystore, because the keystore library does not check lengths or parameters.
+struct KeystoreValidator<'a> {
     file: &'a Path,
     json: &'a Value,
 }
 
-impl Fields<'_> {
+impl KeystoreValidator<'_> {
     fn check(&self) -> Result<(), NodeError> {
         if !self.json.is_object() {
-            return Err(wrong(self.file, "file", "is no JSON object".into()));
+            return Err(invalid(self.file, "file", "is not a JSON object".into()));
         }
         self.number("version", 3, 3)?;
         self.text("id")?;
-        self.word("crypto.cipher", &["aes-128-ctr"])?;
+        self.one_of("crypto.cipher", &["aes-128-ctr"])?;
         self.bytes("crypto.cipherparams.iv", 16)?;
         self.bytes("crypto.ciphertext", 32)?;
         self.bytes("crypto.mac", 32)?;
         if let Some(address) = self.json.get("address") {
             let stated = address.as_str().and_then(|text| text.parse::<Address>().ok());
-            stated.ok_or_else(|| wrong(self.file, "address", "is no address".into()))?;
+            stated.ok_or_else(|| invalid(self.file, "address", "is not an address".into()))?;
         }
         self.number("crypto.kdfparams.dklen", 32, 32)?;
         self.text("crypto.kdfparams.salt")?;
-        if self.word("crypto.kdf", &["scrypt", "pbkdf2"])? == "pbkdf2" {
-            self.word("crypto.kdfparams.prf", &["hmac-sha256"])?;
+        if self.one_of("crypto.kdf", &["scrypt", "pbkdf2"])? == "pbkdf2" {
+            self.one_of("crypto.kdfparams.prf", &["hmac-sha256"])?;
             self.number("crypto.kdfparams.c", 1, PBKDF2_ROUNDS_MAX)?;
             return Ok(());
         }
         let n = self.number("crypto.kdfparams.n", 2, 1 << 30)?;
         if !n.is_power_of_two() {
-            return Err(wrong(self.file, "crypto.kdfparams.n", format!("{n} is no power of two")));
+            return Err(invalid(self.file, "crypto.kdfparams.n", format!("{n} is not a power of two")));
         }
         let r = self.number("crypto.kdfparams.r", 1, 1 << 10)?;
         self.number("crypto.kdfparams.p", 1, SCRYPT_LANES_MAX)?;
         if n.saturating_mul(r).saturating_mul(128) > SCRYPT_BYTES_MAX {
-            return Err(wrong(self.file, "crypto.kdfparams", "ask for more than 1 GiB of memory".into()));
+            return Err(invalid(self.file, "crypto.kdfparams", "require more than 1 GiB of memory".into()));
         }
         Ok(())
     }
@@ -154,36 +154,36 @@ impl Fields<'_> {
     fn value(&self, path: &str) -> Result<&Value, NodeError> {
         let mut value = self.json;
         for key in path.split('.') {
-            value = value.get(key).ok_or_else(|| wrong(self.file, path, "is missing".into()))?;
+            value = value.get(key).ok_or_else(|| invalid(self.file, path, "is missing".into()))?;
         }
         Ok(value)
     }
 
     fn text(&self, path: &str) -> Result<&str, NodeError> {
-        self.value(path)?.as_str().ok_or_else(|| wrong(self.file, path, "is no string".into()))
+        self.value(path)?.as_str().ok_or_else(|| invalid(self.file, path, "is not a string".into()))
     }
 
-    fn word(&self, path: &str, known: &[&str]) -> Result<&str, NodeError> {
-        let word = self.text(path)?;
-        if known.contains(&word) {
-            return Ok(word);
+    fn one_of(&self, path: &str, known: &[&str]) -> Result<&str, NodeError> {
+        let value = self.text(path)?;
+        if known.contains(&value) {
+            return Ok(value);
         }
-        Err(wrong(self.file, path, format!("`{word}` is not supported: only {}", known.join(", "))))
+        Err(invalid(self.file, path, format!("`{value}` is not supported: expected {}", known.join(", "))))
     }
 
     fn number(&self, path: &str, min: u64, max: u64) -> Result<u64, NodeError> {
         match self.value(path)?.as_u64() {
             Some(number) if (min..=max).contains(&number) => Ok(number),
-            Some(number) if min == max => Err(wrong(self.file, path, format!("is {number}, not {min}"))),
-            Some(number) => Err(wrong(self.file, path, format!("{number} is not between {min} and {max}"))),
-            None => Err(wrong(self.file, path, "is no number".into())),
+            Some(number) if min == max => Err(invalid(self.file, path, format!("is {number}, not {min}"))),
+            Some(number) => Err(invalid(self.file, path, format!("{number} is not between {min} and {max}"))),
+            None => Err(invalid(self.file, path, "is not a number".into())),
         }
     }
 
     fn bytes(&self, path: &str, length: usize) -> Result<(), NodeError> {
-        let bytes = hex::decode(self.text(path)?).map_err(|e| wrong(self.file, path, e.to_string()))?;
+        let bytes = hex::decode(self.text(path)?).map_err(|e| invalid(self.file, path, e.to_string()))?;
         if bytes.len() != length {
-            return Err(wrong(self.file, path, format!("is {} bytes long, not {length}", bytes.len())));
+            return Err(invalid(self.file, path, format!("is {} bytes long, not {length}", bytes.len())));
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn written() -> (tempfile::TempDir, std::path::PathBuf, PrivateKeySigner) {
+    fn new_keystore() -> (tempfile::TempDir, std::path::PathBuf, PrivateKeySigner) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("keys/validator.json");
         let signer = PrivateKeySigner::random();
@@ -203,8 +203,8 @@ mod tests {
     }
 
     #[test]
-    fn a_key_comes_back_with_its_password_only() {
-        let (_dir, file, signer) = written();
+    fn decrypts_only_with_correct_password() {
+        let (_dir, file, signer) = new_keystore();
         assert_eq!(read_keystore(&file, "secret").unwrap().to_bytes(), signer.to_bytes());
         assert_eq!(stored_address(&file).unwrap(), Some(signer.address()));
         let error = read_keystore(&file, "guess").unwrap_err().to_string();
@@ -212,23 +212,23 @@ mod tests {
     }
 
     #[test]
-    fn a_keystore_is_private_and_leaves_nothing_beside_it() {
-        let (_dir, file, _) = written();
+    fn keystore_is_private_and_leaves_no_temporary_files() {
+        let (_dir, file, _) = new_keystore();
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(file.parent().unwrap()).unwrap().count(), 1);
     }
 
     #[test]
-    fn an_existing_file_is_not_overwritten() {
-        let (_dir, file, signer) = written();
+    fn does_not_overwrite_existing_file() {
+        let (_dir, file, signer) = new_keystore();
         let before = fs::read(&file).unwrap();
         assert!(write_keystore(&file, &signer, "other").is_err());
         assert_eq!(fs::read(&file).unwrap(), before);
     }
 
     #[test]
-    fn each_wrong_field_is_named() {
-        let (_dir, file, _) = written();
+    fn error_names_invalid_field() {
+        let (_dir, file, _) = new_keystore();
         let good: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         let cases: [(&str, Value); 12] = [
             ("version", 4.into()),
@@ -256,7 +256,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(32))]
         #[test]
-        fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let dir = tempfile::tempdir().unwrap();
             let file = dir.path().join("k");
             fs::write(&file, bytes).unwrap();

@@ -1,7 +1,7 @@
-//! Validator keys: secp256k1, kept as a version 3 keystore (Web3 Secret Storage) behind a password.
+//! Validator and account keys: secp256k1 keys in password-protected version 3 keystores (Web3 Secret Storage).
 //!
-//! A keystore file is private (mode 0600) from its first byte, and appears under its name only when it is whole and
-//! on disk. Nothing here prints or logs a secret.
+//! A keystore file is never readable by other users (mode 0600), and it appears under its final name only after it is
+//! complete and synced to disk. This module never prints or logs a secret.
 mod keystore;
 mod password;
 mod secret;
@@ -15,24 +15,25 @@ use alloy_primitives::{Address, Bytes};
 use alloy_signer_local::PrivateKeySigner;
 use k256::elliptic_curve::rand_core::{OsRng, RngCore};
 
-/// Bytes that nobody can guess, from the operating system.
+/// Returns cryptographically secure random bytes from the operating system.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     OsRng.fill_bytes(&mut bytes);
     bytes
 }
 
-/// Consensus key of a signer: compressed secp256k1 point, 33 bytes, as `config.pervade.validators` states it.
+/// Returns the signer's public key as a compressed secp256k1 point (33 bytes), the format of
+/// `config.pervade.validators`.
 pub fn compressed_public_key(signer: &PrivateKeySigner) -> Bytes {
     Bytes::copy_from_slice(signer.credential().verifying_key().to_encoded_point(true).as_bytes())
 }
 
-/// What may be shown of a key.
+/// The public parts of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicIdentity {
-    /// Account.
+    /// The account address.
     pub address: Address,
-    /// Compressed point, 33 bytes.
+    /// The compressed public key (33 bytes).
     pub public_key: Bytes,
 }
 

@@ -1,64 +1,64 @@
-//! Files that hold secrets: only their owner and his group may read them.
+//! Reads files that contain secrets. Only the owner and the group may have read access to them.
 use crate::NodeError;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
-/// Others' bits, and the group's right to write.
+/// The forbidden permission bits: any access by others, and write access by the group.
 const FORBIDDEN_MODE: u32 = 0o027;
-/// Largest file of secrets, bytes: a file beyond it is something else.
+/// The maximum size of a secret file in bytes.
 const SECRET_BYTES_MAX: u64 = 64 * 1024;
-/// Shortest API key, characters: nobody guesses it.
+/// The minimum length of an API key in characters, so that it cannot be guessed.
 const API_KEY_LENGTH_MIN: usize = 16;
 
-/// Reads a file of secrets.
+/// Reads a secret file.
 ///
 /// # Errors
-/// It cannot be read, others than its owner can use it, or it is too long.
+/// Returns an error if the file is unreadable, too large, or accessible to other users.
 pub(crate) fn read_secret(file: &Path, field: &'static str) -> Result<String, NodeError> {
     check_mode(file, field)?;
     if fs::metadata(file).map_err(NodeError::file("read", file))?.len() > SECRET_BYTES_MAX {
-        return Err(wrong(file, field, "the file is longer than any secret".into()));
+        return Err(invalid(file, field, "the file is too large for a secret".into()));
     }
     fs::read_to_string(file).map_err(NodeError::file("read", file))
 }
 
-/// Refuses a file that others can read, or the group can write.
+/// Checks the permissions of a secret file.
 ///
 /// # Errors
-/// As it says; or there is no such file.
+/// Returns an error if the file is missing, accessible to other users, or writable by the group.
 pub(crate) fn check_mode(file: &Path, field: &'static str) -> Result<(), NodeError> {
     let mode = fs::metadata(file).map_err(NodeError::file("read", file))?.permissions().mode();
     if mode & FORBIDDEN_MODE == 0 {
         return Ok(());
     }
-    let reason = format!("others can use it (mode {:04o}): chmod 600 {}", mode & 0o7777, file.display());
-    Err(wrong(file, field, reason))
+    let reason = format!("permissions are too open (mode {:04o}): run chmod 600 {}", mode & 0o7777, file.display());
+    Err(invalid(file, field, reason))
 }
 
-/// API keys of JSON-RPC: one a line; empty lines and those after `#` are no keys.
+/// Reads the JSON-RPC API keys, one per line. Empty lines and lines that start with `#` are ignored.
 ///
 /// # Errors
-/// As [`read_secret`]; a key is too short, or has characters that mean something in a URL.
+/// Returns an error if the file is unreadable or accessible to other users, or if a key is too short or not URL-safe.
 pub fn read_api_keys(file: &Path) -> Result<Vec<String>, NodeError> {
     let text = read_secret(file, "rpc.keys")?;
     let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|(line, number)| {
-            check_api_key(line).map_err(|reason| wrong(file, "rpc.keys", format!("line {number}: {reason}")))
+            check_api_key(line).map_err(|reason| invalid(file, "rpc.keys", format!("line {number}: {reason}")))
         })
         .collect()
 }
 
 fn check_api_key(key: &str) -> Result<String, String> {
     if key.len() < API_KEY_LENGTH_MIN {
-        return Err(format!("a key has at least {API_KEY_LENGTH_MIN} characters"));
+        return Err(format!("a key must have at least {API_KEY_LENGTH_MIN} characters"));
     }
     if !key.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) {
-        return Err("a key has letters, digits, - and _ only".into());
+        return Err("a key may only contain letters, digits, - and _".into());
     }
     Ok(key.to_owned())
 }
 
-fn wrong(file: &Path, field: &str, reason: String) -> NodeError {
+fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
     NodeError::Key { file: file.to_owned(), field: field.to_owned(), reason }
 }
 
@@ -66,7 +66,7 @@ fn wrong(file: &Path, field: &str, reason: String) -> NodeError {
 mod tests {
     use super::*;
 
-    fn written(text: &str, mode: u32) -> tempfile::NamedTempFile {
+    fn secret_file(text: &str, mode: u32) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(file.path(), text).unwrap();
         fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).unwrap();
@@ -74,19 +74,19 @@ mod tests {
     }
 
     #[test]
-    fn secrets_that_others_can_use_are_refused() {
-        for (mode, good) in
+    fn rejects_permissive_file_modes() {
+        for (mode, accepted) in
             [(0o600, true), (0o400, true), (0o640, true), (0o644, false), (0o660, false), (0o601, false)]
         {
-            let read = read_secret(written("secret", mode).path(), "password");
-            assert_eq!(read.is_ok(), good, "{mode:o}");
-            assert!(good || read.unwrap_err().to_string().contains("chmod 600"));
+            let read = read_secret(secret_file("secret", mode).path(), "password");
+            assert_eq!(read.is_ok(), accepted, "{mode:o}");
+            assert!(accepted || read.unwrap_err().to_string().contains("chmod 600"));
         }
     }
 
     #[test]
-    fn api_keys_are_long_words() {
-        let read = |text: &str| read_api_keys(written(text, 0o600).path());
+    fn api_keys_must_be_long_and_url_safe() {
+        let read = |text: &str| read_api_keys(secret_file(text, 0o600).path());
         let keys = read("# shop\n0123456789abcdef\n\n  wallet_of-the-fleet  \n").unwrap();
         assert_eq!(keys, ["0123456789abcdef", "wallet_of-the-fleet"]);
         assert!(read("0123456789abcde").unwrap_err().to_string().contains("line 1"));

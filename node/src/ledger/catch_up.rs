@@ -1,12 +1,13 @@
-//! Catch-up: a decided block and the fetched ones after it, in one commit.
+//! Commits a decided block together with the downloaded blocks that follow it, to speed up block sync.
 //!
 //! ```text
-//!   other cores:   certificate n+1, n+2, ...
+//!   other cores:   verify certificate n+1, n+2, ...
 //!                        ▼           ▼
 //!   this thread:   n ─► execute ─► execute ─► ... ─► one write, one sync ─► visible
 //! ```
-//! No block is executed before its certificate holds. A block that fails a check only ends the run: consensus then takes it
-//! by itself, and tells a lying peer from an invalid block.
+//!
+//! A block is executed only after its certificate is verified. A block that fails a check just ends the batch.
+//! Consensus then processes it individually and distinguishes a malicious peer from an invalid block.
 use super::{ClusterLedger, Ledger, cluster::decode};
 use crate::NodeError;
 use pervade_consensus::{ChainIdentity, DecidedBlock, ValidatorSet, Verifier};
@@ -15,12 +16,14 @@ use pervade_storage::{ExecutedBlock, STAGED_BLOCKS_MAX, StagedBlocks};
 use std::sync::{Arc, LazyLock};
 
 impl ClusterLedger {
-    /// [`Self::decide`] for `decided`, together with a prefix of the unchecked blocks `following`. Returns all that were
-    /// committed. The run ends where the validator set changes, and once it has used the gas of one full block, which bounds
-    /// its time and memory.
+    /// Like [`Self::decide`], but also commits a prefix of the unverified blocks in `following`. Returns all committed
+    /// blocks.
+    ///
+    /// The batch ends at a validator set change, or once it has used the gas of one full block, which bounds its time
+    /// and memory.
     ///
     /// # Errors
-    /// As [`Self::decide`]; none for what is wrong with `following`.
+    /// Returns the errors of [`Self::decide`]. An invalid block in `following` is not an error.
     pub fn decide_run(
         &mut self,
         decided: &DecidedBlock,
@@ -39,7 +42,7 @@ impl ClusterLedger {
         staged.push(first, encoded)?;
 
         let chain = ChainIdentity { chain_id: ledger.spec().chain_id(), genesis_hash: ledger.spec().genesis_hash() };
-        // Each is checked by the thread that gets to it first.
+        // Each certificate is verified by whichever thread reaches it first.
         let proofs: Vec<_> = following
             .iter()
             .take(STAGED_BLOCKS_MAX - 1)
@@ -50,17 +53,17 @@ impl ClusterLedger {
                 scope.spawn_fifo(move |_| _ = LazyLock::force(proof));
             }
             let mut gas = 0_u64;
-            for (DecidedBlock { certificate, body }, is_proved) in following.iter().zip(&proofs) {
+            for (DecidedBlock { certificate, body }, is_verified) in following.iter().zip(&proofs) {
                 let parent = staged.head().header();
                 gas = gas.saturating_add(parent.gas_used);
                 let is_same_set = parent.extra_data[..] == set.hash()[..];
-                if staged.is_full() || gas >= parent.gas_limit || !is_same_set || !**is_proved {
+                if staged.is_full() || gas >= parent.gas_limit || !is_same_set || !**is_verified {
                     break;
                 }
-                let named = (certificate.height, certificate.block_hash);
+                let certified = (certificate.height, certificate.block_hash);
                 let executed = decode(body)
                     .ok()
-                    .filter(|block| (block.header.number, block.header.hash_slow()) == named)
+                    .filter(|block| (block.header.number, block.header.hash_slow()) == certified)
                     .and_then(|block| Ledger::recover(block, known).ok())
                     .and_then(|block| {
                         ledger.validate_on(staged.head(), difficulty, &staged.view(), Arc::new(block)).ok()

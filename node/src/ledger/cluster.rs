@@ -1,13 +1,14 @@
-//! The ledger as a network of validators drives it: candidates first, one decision a height.
+//! The ledger interface for consensus: several candidate blocks per height, and then one decision.
 //!
 //! ```text
-//!   propose ──► executed ─┐                    ┌─► commit with certificate, one sync
-//!                         ├─► kept by hash ──► decide
-//!   validate ─► executed ─┘                    └─► (not kept: execute, then the same)
+//!   propose ──► executed ─┐                      ┌─► cached: commit with the certificate, one sync
+//!                         ├─► cache by hash ──► decide
+//!   validate ─► executed ─┘                      └─► not cached: execute, then commit
 //! ```
-//! A block is executed before its validator votes for it, and not again when it is decided. Candidates that lose are
-//! forgotten with their height.
-use super::{Ledger, undecided::Undecided, validators};
+//!
+//! A validator executes a block before voting for it and does not execute it again when it is decided. The other
+//! candidates of that height are then discarded.
+use super::{Ledger, candidates::CandidateCache, validators};
 use crate::NodeError;
 use alloy_consensus::{
     Header,
@@ -20,63 +21,64 @@ use pervade_evm_ext::{BlockError, KnownSenders, ProposalAttributes, TransactionS
 use pervade_storage::{Block, ExecutedBlock};
 use std::sync::Arc;
 
-/// Proposes, judges and commits the blocks of a network with validators.
+/// Proposes, validates and commits the blocks of a network with validators.
 pub struct ClusterLedger {
     ledger: Ledger,
-    undecided: Undecided,
+    candidates: CandidateCache,
 }
 
 /// A block that this node proposes.
 #[derive(Debug, Clone)]
 pub struct ProposedBlock {
-    /// Its hash: what is voted on.
+    /// The block hash, which validators vote on.
     pub hash: B256,
-    /// RLP of the block.
+    /// The RLP-encoded block.
     pub bytes: Bytes,
-    /// Number of its transactions.
+    /// The number of transactions in the block.
     pub transactions: usize,
-    /// Candidates that cannot be executed, with the reason: the pool drops them.
-    pub refused: Vec<(B256, String)>,
+    /// The transactions that could not be executed, with the reasons. The pool drops them.
+    pub rejected: Vec<(B256, String)>,
 }
 
-/// What a node thinks of a block.
+/// The result of validating a candidate block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Every rule is kept; the outcome of its execution is kept too.
+    /// The block is valid, and its execution result is cached.
     Valid {
-        /// Time of the block, Unix seconds. Nobody has held it to a clock.
+        /// The block's timestamp in Unix seconds. It has not been checked against the clock.
         timestamp_s: u64,
-        /// Account of the validator that the block pays, on a chain whose blocks pay their proposer. That it was this one who
-        /// proposed it is for those to say who know the round.
+        /// The block's beneficiary, if the chain pays fees to the proposer. The caller knows the round and must check
+        /// that this validator is the proposer.
         paid: Option<Address>,
     },
-    /// The bytes are no block with this hash: not the header's bytes, or a body that its header does not commit to.
+    /// The bytes do not match the hash: they are not a block, the header has another hash, or the body does not match
+    /// the header.
     Mismatch {
-        /// What does not fit.
+        /// The description of the mismatch.
         reason: String,
     },
-    /// A block with this hash that breaks a rule.
+    /// The block matches the hash but is invalid.
     Invalid {
-        /// Which, and how.
+        /// The rule that the block violates.
         reason: String,
     },
 }
 
 impl ClusterLedger {
-    /// The ledger of a chain that has validators.
+    /// Wraps the ledger of a chain that has validators.
     pub fn new(ledger: Ledger) -> Self {
-        Self { ledger, undecided: Undecided::default() }
+        Self { ledger, candidates: CandidateCache::default() }
     }
 
-    /// The plain ledger: head, storage, rules.
+    /// Returns the underlying ledger.
     pub fn ledger(&self) -> &Ledger {
         &self.ledger
     }
 
-    /// Builds a block on the head, and keeps its outcome.
+    /// Builds a block on top of the head and caches its execution result.
     ///
     /// # Errors
-    /// The state cannot be read.
+    /// Returns an error if the state cannot be read.
     pub fn propose(
         &mut self,
         attributes: &ProposalAttributes,
@@ -87,17 +89,19 @@ impl ClusterLedger {
         let mut bytes = Vec::with_capacity(block.block.length());
         block.block.encode(&mut bytes);
         let (hash, transactions) = (block.hash, block.senders.len());
-        self.undecided.insert(proposal.executed);
-        Ok(ProposedBlock { hash, bytes: bytes.into(), transactions, refused: proposal.refused })
+        self.candidates.insert(proposal.executed);
+        Ok(ProposedBlock { hash, bytes: bytes.into(), transactions, rejected: proposal.rejected })
     }
 
-    /// Checks and executes a candidate for the height after the head, which must have this hash, and keeps its outcome.
+    /// Validates and executes a candidate for the next height, and caches its execution result. The block must have the
+    /// given hash.
     ///
     /// # Errors
-    /// Only what is this node's own fault: the state cannot be read. What is wrong with the block is in the verdict.
+    /// Returns an error only for local failures, such as unreadable state. Problems with the block are reported in the
+    /// verdict.
     pub fn validate(&mut self, hash: B256, bytes: &[u8], known: KnownSenders<'_>) -> Result<Verdict, NodeError> {
-        if let Some(kept) = self.undecided.get(&hash) {
-            return Ok(self.valid(kept.block.header()));
+        if let Some(cached) = self.candidates.get(&hash) {
+            return Ok(self.valid(cached.block.header()));
         }
         let block = match decode(bytes) {
             Ok(block) => block,
@@ -105,7 +109,7 @@ impl ClusterLedger {
         };
         let found = block.header.hash_slow();
         if found != hash {
-            return Ok(Verdict::Mismatch { reason: format!("hash: the header's is {found}") });
+            return Ok(Verdict::Mismatch { reason: format!("hash: the header hashes to {found}") });
         }
         let valid = self.valid(&block.header);
         let outcome = match self.execute(block, known) {
@@ -117,20 +121,19 @@ impl ClusterLedger {
         };
         match outcome {
             Ok(executed) => {
-                self.undecided.insert(executed);
+                self.candidates.insert(executed);
                 Ok(valid)
             }
-            // Somebody may have put another body under a good header.
-            Err(reason) if body_fits(bytes) => Ok(Verdict::Invalid { reason }),
+            // A peer may have attached a different body to a valid header.
+            Err(reason) if body_matches_header(bytes) => Ok(Verdict::Invalid { reason }),
             Err(reason) => Ok(Verdict::Mismatch { reason }),
         }
     }
 
-    /// Makes a decided block the head, with its certificate, durable when this returns. Executes it only if its outcome
-    /// is not kept.
+    /// Durably commits a decided block with its certificate. The block is executed only if its result is not cached.
     ///
     /// # Errors
-    /// Fatal, all of them: a block that more than two thirds decided must be valid here, and must be written.
+    /// Every error is fatal, because a block that a quorum decided must be valid and must be stored.
     pub fn decide(
         &mut self,
         hash: B256,
@@ -143,34 +146,34 @@ impl ClusterLedger {
         Ok(executed)
     }
 
-    /// The outcome of a decided block. Forgets the other candidates.
+    /// Returns the execution result of a decided block and discards the other candidates.
     pub(super) fn take_decided(
         &mut self,
         hash: B256,
         bytes: &[u8],
         known: KnownSenders<'_>,
     ) -> Result<ExecutedBlock, NodeError> {
-        let executed = match self.undecided.take(&hash) {
+        let executed = match self.candidates.take(&hash) {
             Some(executed) => executed,
             None => {
                 let number = self.ledger.head().number().saturating_add(1);
                 let undecodable = |reason| BlockError::Invalid { field: "block", reason };
-                let wrong = |e| NodeError::Block { number, hash, source: Box::new(e) };
-                self.execute(decode(bytes).map_err(undecodable).map_err(wrong)?, known)?
+                let invalid = |e| NodeError::Block { number, hash, source: Box::new(e) };
+                self.execute(decode(bytes).map_err(undecodable).map_err(invalid)?, known)?
             }
         };
         if executed.block.hash != hash {
-            let reason = format!("the decided body is that of block {}", executed.block.hash);
+            let reason = format!("the decided body belongs to block {}", executed.block.hash);
             let (number, source) = (executed.block.number(), BlockError::Invalid { field: "block", reason });
             return Err(NodeError::Block { number, hash, source: Box::new(source) });
         }
         Ok(executed)
     }
 
-    /// The validators that decide block `number`: any block up to the one after the head.
+    /// Returns the validator set for block `number`, which may be at most one past the head.
     ///
     /// # Errors
-    /// The record cannot be read.
+    /// Returns an error if the validator set index cannot be read.
     pub fn validators(&self, number: u64) -> Result<Vec<ValidatorConfig>, NodeError> {
         Ok(validators(self.ledger.spec(), self.ledger.storage(), number)?)
     }
@@ -179,7 +182,7 @@ impl ClusterLedger {
         self.ledger.validate(Arc::new(Ledger::recover(block, known)?))
     }
 
-    /// What is said of a block with this header, if it is valid.
+    /// Returns the verdict for a valid block with this header.
     fn valid(&self, header: &Header) -> Verdict {
         let rule = self.ledger.spec().pervade().map(|pervade| pervade.beneficiary);
         let paid = (rule == Some(BeneficiaryRule::Proposer)).then_some(header.beneficiary);
@@ -187,14 +190,14 @@ impl ClusterLedger {
     }
 }
 
-/// A block from its RLP, all of it.
+/// Decodes an RLP-encoded block and rejects trailing bytes.
 pub(super) fn decode(mut bytes: &[u8]) -> Result<Block, String> {
     let block = Block::decode(&mut bytes).map_err(|error| format!("block: RLP: {error}"))?;
-    if bytes.is_empty() { Ok(block) } else { Err(format!("block: {} bytes follow it", bytes.len())) }
+    if bytes.is_empty() { Ok(block) } else { Err(format!("block: {} trailing bytes", bytes.len())) }
 }
 
-/// Whether the body is the one that the header commits to.
-fn body_fits(bytes: &[u8]) -> bool {
+/// Returns whether the block's body matches the roots in its header.
+fn body_matches_header(bytes: &[u8]) -> bool {
     decode(bytes).is_ok_and(|Block { header, body }| {
         let withdrawals_root = body.withdrawals.as_ref().map(|withdrawals| calculate_withdrawals_root(withdrawals));
         header.transactions_root == calculate_transaction_root(&body.transactions)

@@ -1,4 +1,4 @@
-//! Takes blocks that come from a file, or from whoever has them, one after another.
+//! Imports a sequence of blocks from a file or another untrusted source.
 use super::{Certificates, Ledger};
 use crate::NodeError;
 use alloy_primitives::Bytes;
@@ -6,65 +6,67 @@ use pervade_consensus::Verifier;
 use pervade_storage::RecoveredBlock;
 use std::sync::Arc;
 
-/// Whose word it takes that blocks are the chain's.
+/// The proof that an import requires for each block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trust {
-    /// That of more than two thirds of the validators, by their signatures.
+    /// Each block needs a commit certificate signed by a quorum of validators.
     Validators,
-    /// That of whoever made the file.
+    /// The file is trusted, so certificates are optional.
     File,
 }
 
-/// Holds blocks to the chain's rules and to their proofs, and adds them to a ledger.
+/// Validates blocks and their certificates, and appends them to a ledger.
 pub struct Importer {
     ledger: Ledger,
     certificates: Certificates,
-    /// A block may lack its certificate.
+    /// Whether a block may lack its certificate.
     optional: bool,
 }
 
 impl Importer {
-    /// Adds to this ledger.
+    /// Creates an importer that appends to `ledger`.
     pub fn new(ledger: Ledger, trust: Trust) -> Self {
-        let optional = trust == Trust::File || !Certificates::are_of_use(ledger.spec());
+        let optional = trust == Trust::File || !Certificates::are_meaningful(ledger.spec());
         let certificates = Certificates::new(ledger.spec().clone(), ledger.storage().clone());
         Self { ledger, certificates, optional }
     }
 
-    /// With another scheme of signatures: for simulations.
+    /// Replaces the signature verifier. The simulator uses this.
     pub fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
         Self { certificates: self.certificates.with_verifier(verifier), ..self }
     }
 
-    /// Makes a block the head; durable at the ledger's next sync.
+    /// Validates a block and makes it the head. It becomes durable with the ledger's next sync.
     ///
     /// # Errors
-    /// [`NodeError::Unproved`], or as [`Ledger::validate`]: nothing was written. Others are fatal.
-    pub fn take(&mut self, block: Arc<RecoveredBlock>, certificate: Option<&Bytes>) -> Result<(), NodeError> {
-        // Signatures and execution take about the same time.
+    /// Returns [`NodeError::Unverified`] or an error of [`Ledger::validate`] without writing anything. All other errors
+    /// are fatal.
+    pub fn import(&mut self, block: Arc<RecoveredBlock>, certificate: Option<&Bytes>) -> Result<(), NodeError> {
+        // Verifying the signatures takes about as long as executing the block, so both run in parallel.
         let ledger = self.ledger.clone();
-        let (proved, executed) =
+        let (verified, executed) =
             rayon::join(|| self.check_proof(&block, certificate), || ledger.validate(block.clone()));
-        proved?;
+        verified?;
         ledger.commit_unsynced(executed?, certificate)
     }
 
     fn check_proof(&mut self, block: &RecoveredBlock, certificate: Option<&Bytes>) -> Result<(), NodeError> {
         let (number, hash) = (block.number(), block.hash);
-        let unproved = |reason: &str| Err(NodeError::Unproved { number, hash, reason: reason.into() });
+        let unverified = |reason: &str| Err(NodeError::Unverified { number, hash, reason: reason.into() });
         match certificate {
             Some(_) if self.ledger.spec().pervade().is_none() => {
-                unproved("it has a certificate, but the chain has no validators")
+                unverified("it has a certificate, but the chain has no validators")
             }
             Some(certificate) => self.certificates.check(number, hash, certificate),
-            None if !self.optional => unproved(
-                "the file has no certificate of it. Let a node that has them export the chain again; or add --trust-file if \
-                 nobody can have changed the file",
+            None if !self.optional => unverified(
+                "the file has no certificate for it. Export the chain again from a node that has the certificates, \
+                 or add --trust-file if you trust the file",
             ),
-            // Others are served from the first block on after which none lacks one.
-            None if self.ledger.storage().certificate(number.saturating_sub(1))?.is_some() => unproved(
-                "the file has no certificate of it, but the blocks before it have theirs: import the file into an empty data \
-                 directory",
+            // Peers are served from the block at which the certificates become contiguous, so there must be no gap
+            // after it.
+            None if self.ledger.storage().certificate(number.saturating_sub(1))?.is_some() => unverified(
+                "the file has no certificate for it, but the preceding blocks have one: import the file into an empty \
+                 data directory",
             ),
             None => Ok(()),
         }

@@ -1,19 +1,20 @@
-//! The ledger: proposes, validates and commits blocks.
+//! The ledger, which proposes, validates and commits blocks.
 //!
 //! ```text
 //!   propose(attributes, source) ─┐
-//!                                ├─► ExecutedBlock ──► commit ──► the head, durable
+//!                                ├─► ExecutedBlock ──► commit ──► new durable head
 //!   validate(block) ─────────────┘
 //! ```
-//! Plain functions of the chain's rules and the stored head: no threads, no clock, no network. Whoever decides blocks
-//! (one validator's producer, an import, a consensus engine) drives it. What `propose` and `validate` return may be
-//! dropped freely: until `commit` nothing is written.
+//!
+//! The ledger depends only on the chain's rules and the stored head. It has no threads, clock or network, and is driven
+//! by the block producer, an import or consensus. Nothing is written before `commit`, so the results of `propose` and
+//! `validate` can be dropped.
+mod candidates;
 mod catch_up;
 mod cluster;
 mod importer;
 mod proof;
 mod recovery;
-mod undecided;
 mod validators;
 
 pub use cluster::{ClusterLedger, ProposedBlock, Verdict};
@@ -33,7 +34,7 @@ use pervade_evm_ext::{
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError};
 use std::sync::Arc;
 
-/// Proposes, validates and commits blocks on the head of one data directory. Clones share it.
+/// Proposes, validates and commits blocks on top of the head of a data directory. Clones share the storage.
 #[derive(Clone)]
 pub struct Ledger {
     spec: Arc<ChainSpec>,
@@ -41,11 +42,12 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// The ledger of an opened data directory. State that a crash lost is executed again first, and the record of the
-    /// validators is held against the head.
+    /// Opens the ledger. This re-executes blocks whose state was lost in a crash, and checks the validator set index
+    /// against the head.
     ///
     /// # Errors
-    /// The stored blocks cannot be executed again, or lead to other validators than they name: the data is damaged.
+    /// Returns an error if the data is corrupt: stored blocks fail to re-execute, or their headers do not match the
+    /// validator sets.
     pub fn open(spec: Arc<ChainSpec>, storage: Storage) -> Result<Self, NodeError> {
         replay_lost_state(&spec, &storage)?;
         let ledger = Self { spec, storage };
@@ -53,25 +55,25 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// The chain's rules.
+    /// Returns the chain specification.
     pub fn spec(&self) -> &Arc<ChainSpec> {
         &self.spec
     }
 
-    /// Where blocks are kept.
+    /// Returns the block and state storage.
     pub fn storage(&self) -> &Storage {
         &self.storage
     }
 
-    /// The newest block.
+    /// Returns the latest block.
     pub fn head(&self) -> Arc<RecoveredBlock> {
         self.storage.head()
     }
 
-    /// Builds a block on the head from what `source` offers. Writes nothing.
+    /// Builds a block on top of the head with transactions from `source`. Nothing is written.
     ///
     /// # Errors
-    /// The state cannot be read.
+    /// Returns an error if the state cannot be read.
     pub fn propose(
         &self,
         attributes: &ProposalAttributes,
@@ -83,38 +85,38 @@ impl Ledger {
             .map_err(|e| NodeError::Propose { number: head.number().saturating_add(1), source: Box::new(e) })
     }
 
-    /// Recovers the senders of a block that came from elsewhere. `known` answers for transactions whose sender is
-    /// known already.
+    /// Recovers the transaction senders of a received block. `known` looks up senders that were already recovered.
     ///
     /// # Errors
-    /// A signature is invalid.
+    /// Returns an error if a signature is invalid.
     pub fn recover(block: Block, known: KnownSenders<'_>) -> Result<RecoveredBlock, NodeError> {
         let number = block.header.number;
-        // Recovery takes the block, so that what an error needs is taken first: the hash costs little beside it.
+        // Recovery consumes the block, so compute the hash for the error first. It is cheap compared with recovery.
         let hash = block.header.hash_slow();
         recover_block(block, known).map_err(|e| NodeError::Block { number, hash, source: Box::new(e) })
     }
 
-    /// Checks a block as the child of the head, and executes it. Writes nothing.
+    /// Validates and executes a block as the child of the head. Nothing is written.
     ///
     /// # Errors
-    /// The block is invalid ([`NodeError::Block`] with field and reason), or the state cannot be read.
+    /// Returns [`NodeError::Block`] if the block is invalid, or an error if the state cannot be read.
     pub fn validate(&self, block: Arc<RecoveredBlock>) -> Result<ExecutedBlock, NodeError> {
         let (number, hash) = (block.number(), block.hash);
         let head = self.storage.head();
-        let before = total_difficulty(&self.storage, head.number())?;
-        self.validate_on(&head, before, &self.storage.latest_view(), block).map_err(|e| NodeError::Block {
+        let parent_difficulty = total_difficulty(&self.storage, head.number())?;
+        self.validate_on(&head, parent_difficulty, &self.storage.latest_view(), block).map_err(|e| NodeError::Block {
             number,
             hash,
             source: Box::new(e),
         })
     }
 
-    /// `before` and `view`: total difficulty and state after `head`. The set that decides the block must be stored.
+    /// Validates and executes a child of `head`. `parent_difficulty` and `view` are the total difficulty and the state
+    /// after `head`. The block's validator set must already be stored.
     fn validate_on(
         &self,
         head: &RecoveredBlock,
-        before: U256,
+        parent_difficulty: U256,
         view: &StateView,
         block: Arc<RecoveredBlock>,
     ) -> Result<ExecutedBlock, BlockError> {
@@ -123,57 +125,60 @@ impl Ledger {
                 format!("is {}, but the head is block {} ({})", block.header().parent_hash, head.number(), head.hash);
             return Err(BlockError::Invalid { field: "parentHash", reason });
         }
-        validate_block(&self.spec, head.header(), before, &block, &self.storage)?;
+        validate_block(&self.spec, head.header(), parent_difficulty, &block, &self.storage)?;
         self.check_beneficiary(block.header())?;
-        let merged = is_merged_after(&self.spec, before);
-        let after = before.saturating_add(block.header().difficulty);
-        execute_block(&self.spec, view, block, merged, after)
+        let merged = is_merged_after(&self.spec, parent_difficulty);
+        let difficulty = parent_difficulty.saturating_add(block.header().difficulty);
+        execute_block(&self.spec, view, block, merged, difficulty)
     }
 
-    /// The round of a block is not known here, so any validator that decides it may be paid. Consensus holds fresh proposals
-    /// to their own proposer.
+    /// Checks the beneficiary. The round is unknown here, so any validator of this height is accepted. Consensus checks
+    /// new proposals against their actual proposer.
     fn check_beneficiary(&self, header: &Header) -> Result<(), BlockError> {
-        let paid = header.beneficiary;
+        let beneficiary = header.beneficiary;
         let reason = match self.spec.pervade().map(|pervade| pervade.beneficiary) {
-            Some(BeneficiaryRule::Fixed { address }) if paid != address => format!("{paid}, the chain's is {address}"),
+            Some(BeneficiaryRule::Fixed { address }) if beneficiary != address => {
+                format!("is {beneficiary}, but the chain requires {address}")
+            }
             Some(BeneficiaryRule::Proposer) => {
-                let deciders = validators(&self.spec, &self.storage, header.number)?;
-                if deciders.iter().any(|validator| validator.account == paid) {
+                let validator_set = validators(&self.spec, &self.storage, header.number)?;
+                if validator_set.iter().any(|validator| validator.account == beneficiary) {
                     return Ok(());
                 }
-                format!("{paid} is no validator's account")
+                format!("{beneficiary} is not a validator")
             }
             _ => return Ok(()),
         };
         Err(BlockError::Invalid { field: "beneficiary", reason })
     }
 
-    /// Makes a block the head: durable when this returns. Its parent must be the head.
+    /// Durably commits a block as the new head. Its parent must be the current head.
     ///
     /// # Errors
-    /// Fatal: the write failed, and the node must stop.
+    /// Returns a fatal error if the write fails.
     pub fn commit(&self, executed: ExecutedBlock) -> Result<(), NodeError> {
         Ok(self.storage.commit(executed)?)
     }
 
-    /// Like [`Self::commit`] for bulk import, with the block's certificate if there is one: durable at the next [`Self::sync`].
+    /// Commits a block and its optional certificate without syncing, for bulk import. The block becomes durable with
+    /// the next [`Self::sync`].
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns a fatal error if the write fails.
     pub fn commit_unsynced(&self, executed: ExecutedBlock, certificate: Option<&Bytes>) -> Result<(), NodeError> {
         Ok(self.storage.commit_unsynced(executed, certificate)?)
     }
 
-    /// Waits until everything committed is durable and its state is written.
+    /// Waits until all committed blocks are durable and their state is written.
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// Returns a fatal error if a write fails.
     pub fn sync(&self) -> Result<(), NodeError> {
         Ok(self.storage.sync()?)
     }
 }
 
-/// Sum of difficulties up to and with a stored block.
+/// Returns the total difficulty up to and including a stored block.
 fn total_difficulty(storage: &Storage, number: u64) -> Result<U256, StorageError> {
     storage.total_difficulty(number)?.ok_or(StorageError::UnknownBlock { number })
 }

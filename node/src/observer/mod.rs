@@ -1,12 +1,13 @@
-//! The observer: reads blocks, as they are committed, into the canonical index.
+//! The observer, which decodes committed blocks into the observation index.
 //!
 //! ```text
-//!   commit ──► heads ┄┄► observer ──► interpret (evm-ext) ──► index (storage) ──► announced to subscribers
+//!   commit ──► heads ┄┄► observer ──► interpret (evm-ext) ──► index (storage) ──► subscribers
 //!                          │
-//!                          └─ after a start: on from where the index ends; from the beginning if there is none
+//!                          └─ on startup: resumes at the end of the index, or builds a new one
 //! ```
-//! Nobody waits for it: it follows the chain on a thread of its own. What it writes follows from blocks alone, so the index is
-//! the same on every node that keeps the same history, whenever and how often it was interrupted.
+//!
+//! The observer runs on its own thread and never delays block processing. The index depends only on the blocks, so it
+//! is identical on all nodes that keep the same history, regardless of interruptions.
 mod thread;
 
 pub use thread::ObserverThread;
@@ -23,14 +24,15 @@ use pervade_rpc::ObservedBlock;
 use pervade_storage::{LogFilter, Storage, StorageError};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Mappings that are kept ready; all are forgotten when there are more. A consortium has some hundreds.
-const MAPPINGS_KEPT_MAX: usize = 1_024;
-/// Blocks that the log index names at once while bindings are looked for.
+/// The maximum number of cached mappings. The cache is cleared when it is full. A consortium typically has a few
+/// hundred mappings.
+const MAPPING_CACHE_MAX: usize = 1_024;
+/// The number of blocks requested from the log index at a time while scanning for bindings.
 const BINDING_BLOCKS: usize = 1_024;
-/// How often a view is taken anew because the block it was of left the history window meanwhile.
-const VIEWS_MAX: usize = 8;
+/// The maximum number of attempts to read a state that is being pruned concurrently.
+const READ_ATTEMPTS_MAX: usize = 8;
 
-/// Reads blocks in order into the canonical index of one data directory.
+/// Indexes the observations of a data directory, block by block.
 pub struct Observer {
     spec: Arc<ChainSpec>,
     storage: Storage,
@@ -38,36 +40,37 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// For the chain of this directory. Its lost state must have been executed again.
+    /// Creates an observer. Crash recovery must have completed on `storage`.
     pub fn new(spec: Arc<ChainSpec>, storage: Storage) -> Self {
         Self { spec, storage, mappings: BTreeMap::new() }
     }
 
-    /// Whether blocks of this chain can say anything in canonical form.
-    pub fn is_of_use(spec: &ChainSpec) -> bool {
+    /// Returns whether blocks of this chain can contain observations.
+    pub fn is_supported(spec: &ChainSpec) -> bool {
         spec.pervade().is_some()
     }
 
-    /// Makes sure that there is an index to add to. A new one begins where the history of the state does, with the bindings of
-    /// all blocks before.
+    /// Creates the index if it does not exist. A new index starts at the oldest available state and includes the
+    /// bindings from all earlier blocks.
     ///
     /// # Errors
-    /// A block cannot be read, or a write failed.
+    /// Returns an error if a block cannot be read or a write fails.
     pub fn prepare(&mut self) -> Result<(), NodeError> {
-        if self.storage.next_unobserved().is_some() {
+        if self.storage.next_unindexed_block().is_some() {
             return Ok(());
         }
         self.storage.clear_observations()?;
-        // Reading all takes a while, in which blocks come, and old ones go: the index begins with one that stays until it is read.
+        // Pruning advances during the long first scan. The short second scan catches up, so that the index starts at a
+        // block that is still available.
         let mut first = 1;
         for _ in 0..2 {
-            // The block of a snapshot has no state before it, which its bindings would be read from.
+            // A snapshot's block has no parent state from which its bindings could be read.
             let oldest = self.storage.first_state().max(self.storage.first_block().saturating_add(1));
             self.bindings_between(first, oldest)?;
             first = oldest;
         }
-        self.storage.begin_observations(first)?;
-        tracing::info!(first, "a new index of observations begins");
+        self.storage.start_observation_index(first)?;
+        tracing::info!(first, "building new observation index");
         Ok(())
     }
 
@@ -75,8 +78,8 @@ impl Observer {
         let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![binding_topics().to_vec()] };
         while next < end {
             let blocks = match self.storage.blocks_with_logs(&filter, next, end - 1, BINDING_BLOCKS) {
-                // What was bound in blocks that are gone, the state knows.
-                Err(StorageError::BlockNotKept { first, .. }) => {
+                // Bindings from pruned blocks are looked up in the state instead.
+                Err(StorageError::BlockPruned { first, .. }) => {
                     next = first;
                     continue;
                 }
@@ -85,7 +88,7 @@ impl Observer {
             for number in &blocks {
                 match self.storage.receipts(*number) {
                     Ok(Some(receipts)) => self.storage.put_bindings(*number, &bindings_of(&receipts))?,
-                    Ok(None) | Err(StorageError::BlockNotKept { .. }) => {}
+                    Ok(None) | Err(StorageError::BlockPruned { .. }) => {}
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -97,45 +100,45 @@ impl Observer {
         Ok(())
     }
 
-    /// Reads the next block; `None` if the index has all there are.
+    /// Indexes the next block, or returns `None` if the index is up to date. [`Self::prepare`] must have been called.
     ///
     /// # Errors
-    /// As [`Self::prepare`], which must have been called.
+    /// Returns an error if a block cannot be read or a write fails.
     pub fn advance(&mut self) -> Result<Option<ObservedBlock>, NodeError> {
-        let Some(number) = self.storage.next_unobserved() else { return Ok(None) };
+        let Some(number) = self.storage.next_unindexed_block() else { return Ok(None) };
         if number > self.storage.head().number() {
             return Ok(None);
         }
         let block = self.storage.block(number)?.ok_or(StorageError::UnknownBlock { number })?;
         let receipts = self.storage.receipts(number)?.ok_or(StorageError::UnknownBlock { number })?;
-        let mut context = Context { observer: self, number };
+        let mut context = ObserverContext { observer: self, number };
         let canonical = interpret_block(&block, &receipts, &mut context)?;
-        for unread in &canonical.unread {
+        for failure in &canonical.failures {
             tracing::debug!(
                 height = number,
-                transaction = unread.transaction,
-                log = unread.log,
-                mapping = %unread.mapping_id,
-                error = %unread.reason,
-                "a mapping does not read what it is bound to"
+                transaction = failure.transaction,
+                log = failure.log,
+                mapping = %failure.mapping_id,
+                error = %failure.reason,
+                "mapping failed to decode bound data"
             );
         }
-        self.storage.put_observations(number, &canonical.said)?;
-        metrics::counter!("pervade_observations_total").increment(canonical.said.observations.len() as u64);
-        metrics::counter!("pervade_observations_unread_total").increment(canonical.unread.len() as u64);
-        Ok(Some(ObservedBlock { number, observations: canonical.said.observations }))
+        self.storage.put_observations(number, &canonical.records)?;
+        metrics::counter!("pervade_observations_total").increment(canonical.records.observations.len() as u64);
+        metrics::counter!("pervade_observations_undecodable_total").increment(canonical.failures.len() as u64);
+        Ok(Some(ObservedBlock { number, observations: canonical.records.observations }))
     }
 }
 
-struct Context<'a> {
+struct ObserverContext<'a> {
     observer: &'a mut Observer,
     number: u64,
 }
 
-impl CanonicalContext for Context<'_> {
+impl CanonicalContext for ObserverContext<'_> {
     fn binding(&mut self, contract: &Address, key: &B256) -> Result<Option<B256>, StorageError> {
         match self.observer.storage.binding_at(contract, key, self.number, 0)? {
-            // Bound before the directory began, or not at all: the state knows.
+            // The binding may predate the first stored block, so look it up in the state.
             None if self.observer.storage.first_block() > 0 => self.observer.stored_binding(contract, key, self.number),
             found => Ok(found),
         }
@@ -146,7 +149,7 @@ impl CanonicalContext for Context<'_> {
             return Ok(Some(known.clone()));
         }
         let found = self.observer.stored_mapping(*id)?;
-        if self.observer.mappings.len() >= MAPPINGS_KEPT_MAX {
+        if self.observer.mappings.len() >= MAPPING_CACHE_MAX {
             self.observer.mappings.clear();
         }
         if let Some(found) = &found {
@@ -157,28 +160,29 @@ impl CanonicalContext for Context<'_> {
 }
 
 impl Observer {
-    /// A mapping never changes, so that the newest state will do.
+    /// Reads a mapping. Mappings are immutable, so the latest state is sufficient.
     fn stored_mapping(&self, id: B256) -> Result<Option<StoredMapping>, StorageError> {
-        while_pruned(|| mapping(&self.spec, self.storage.latest_view(), id))
+        retry_if_pruned(|| mapping(&self.spec, self.storage.latest_view(), id))
     }
 
-    /// What a key of a contract is bound to in the state before a block; in the oldest that is kept, if that one is not.
+    /// Reads a contract's binding from the state before block `number`, or from the oldest available state if that one
+    /// is pruned.
     fn stored_binding(&self, contract: &Address, key: &B256, number: u64) -> Result<Option<B256>, StorageError> {
-        while_pruned(|| {
+        retry_if_pruned(|| {
             let view = self.storage.view_at(number.saturating_sub(1).max(self.storage.first_state()))?;
             binding(&self.spec, view, *contract, *key)
         })
     }
 }
 
-/// Reads again if the block that was read left the history window meanwhile.
-fn while_pruned<T>(read: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
-    let mut left = VIEWS_MAX;
+/// Retries `read` if its state was pruned concurrently.
+fn retry_if_pruned<T>(read: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
+    let mut left = READ_ATTEMPTS_MAX;
     loop {
         left -= 1;
         match read() {
             Err(StorageError::Pruned { .. }) if left > 0 => {}
-            answer => return answer,
+            result => return result,
         }
     }
 }

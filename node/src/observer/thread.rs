@@ -1,4 +1,4 @@
-//! The observer's thread.
+//! Runs the observer on a background thread.
 use super::Observer;
 use crate::{NodeError, shutdown::Shutdown};
 use pervade_chainspec::ChainSpec;
@@ -11,19 +11,19 @@ use std::{
 };
 use tokio::sync::broadcast;
 
-/// Longest wait for a block before the shutdown is looked for.
+/// The maximum time to wait for a block before checking for shutdown.
 const WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// Keeps the canonical index of a running node up to date.
+/// The thread that keeps the observation index of a running node up to date.
 pub struct ObserverThread {
     thread: JoinHandle<()>,
 }
 
 impl ObserverThread {
-    /// Starts the thread. Blocks that are committed from now on are announced when the index has them.
+    /// Starts the thread. Blocks that are committed after this call are announced once they are indexed.
     ///
     /// # Errors
-    /// The thread cannot be created.
+    /// Returns an error if the thread cannot be spawned.
     pub fn start(
         spec: Arc<ChainSpec>,
         storage: Storage,
@@ -34,8 +34,8 @@ impl ObserverThread {
         let work = move || {
             let mut observer = Observer::new(spec, storage);
             if let Err(error) = run(&mut observer, announce_after, &announced, &shutdown) {
-                // The chain goes on without its index. Writes that fail have stopped storage, and the node with it.
-                tracing::error!(%error, "observations are not indexed any more: start the node again, or run pervade db reindex");
+                // The chain continues without the index. If a write failed, storage has already stopped the node.
+                tracing::error!(%error, "observation indexing stopped; restart the node or run `pervade datadir reindex`");
             }
         };
         let thread = thread::Builder::new().name("observer".into()).spawn(work);
@@ -43,9 +43,9 @@ impl ObserverThread {
         Ok(Self { thread })
     }
 
-    /// Waits for its end, after the shutdown has begun.
+    /// Waits for the thread to finish. Call this after triggering the shutdown.
     pub fn join(self) {
-        // It has said why, if it failed; a panic was printed.
+        // Errors and panics have already been logged.
         let _ = self.thread.join();
     }
 }
@@ -57,15 +57,15 @@ fn run(
     shutdown: &Shutdown,
 ) -> Result<(), NodeError> {
     observer.prepare()?;
-    while !shutdown.has_begun() {
+    while !shutdown.is_triggered() {
         match observer.advance()? {
             Some(observed) if observed.number > announce_after => {
-                // Without subscribers there is nobody to tell.
+                // Sending only fails if there are no subscribers.
                 let _ = announced.send(Arc::new(observed));
             }
             Some(_) => {}
             None => {
-                let head = observer.storage.next_unobserved().map_or(0, |next| next.saturating_sub(1));
+                let head = observer.storage.next_unindexed_block().map_or(0, |next| next.saturating_sub(1));
                 observer.storage.wait_for_block_after(head, WAIT_MAX);
             }
         }

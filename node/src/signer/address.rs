@@ -1,17 +1,17 @@
-//! Where a signer is: `unix:FILE` or `tls://HOST:PORT`.
+//! The address of a remote signer: `unix:FILE` or `tls://HOST:PORT`.
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, path::PathBuf, str::FromStr};
 
-/// A socket file on this machine, or a host that is reached over TLS.
+/// The address of a remote signer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SignerAddress {
-    /// The file.
+    /// A Unix domain socket at this path.
     Unix(PathBuf),
-    /// Host and port.
+    /// A TCP endpoint with mutual TLS.
     Tls {
-        /// Name or IP address, as its certificate has it.
+        /// The host name or IP address, which must match the signer's certificate.
         host: String,
-        /// Port.
+        /// The TCP port.
         port: u16,
     },
 }
@@ -23,10 +23,10 @@ impl FromStr for SignerAddress {
         if let Some(file) = text.strip_prefix("unix:").filter(|file| !file.is_empty()) {
             return Ok(Self::Unix(file.into()));
         }
-        let wrong = || format!("`{text}` is neither unix:FILE nor tls://HOST:PORT");
-        let (host, port) = text.strip_prefix("tls://").and_then(|rest| rest.rsplit_once(':')).ok_or_else(wrong)?;
+        let invalid = || format!("invalid signer address `{text}`: expected unix:FILE or tls://HOST:PORT");
+        let (host, port) = text.strip_prefix("tls://").and_then(|rest| rest.rsplit_once(':')).ok_or_else(invalid)?;
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        let port = port.parse().ok().filter(|_| !host.is_empty()).ok_or_else(wrong)?;
+        let port = port.parse().ok().filter(|_| !host.is_empty()).ok_or_else(invalid)?;
         Ok(Self::Tls { host: host.to_owned(), port })
     }
 }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_printed_as_it_is_read() {
+    fn address_round_trips() {
         for text in ["unix:/run/s.sock", "unix:s", "tls://signer.example:7000", "tls://[::1]:7000", "tls://192.0.2.1:1"]
         {
             assert_eq!(text.parse::<SignerAddress>().unwrap().to_string(), text);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_the_two_forms() {
+    fn rejects_invalid_address_and_names_valid_forms() {
         for text in ["", "unix:", "/run/s.sock", "tls://signer", "tls://:7000", "tls://a:70000", "http://a:7000"] {
             assert!(text.parse::<SignerAddress>().unwrap_err().contains("tls://HOST:PORT"), "{text}");
         }

@@ -1,7 +1,7 @@
-//! A node's side: one connection that is made again and again.
+//! The node's client for a remote signer, with automatic reconnection.
 use super::{
     SignerAddress, TlsFiles,
-    protocol::{Answer, Request, Stream, receive, send},
+    protocol::{SignerRequest, SignerResponse, SignerStream, receive, send},
 };
 use crate::{NodeError, shutdown::Shutdown};
 use alloy_consensus::{SignableTransaction, TxEip1559};
@@ -23,212 +23,218 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-/// Longest wait for a connection, and for an answer. Agreement waits meanwhile: a signer that takes longer is away.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-/// How often a node looks after its signer.
-const LOOK_PERIOD: Duration = Duration::from_millis(500);
-/// Time between two log lines about a signer that is away.
-const REMINDER: Duration = Duration::from_secs(10);
+/// The timeout for connecting and for each request. Consensus waits for the result, so a slower signer counts as
+/// unavailable.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval between health checks and connection attempts.
+const HEALTH_CHECK_PERIOD: Duration = Duration::from_millis(500);
+/// The interval between warnings about an unavailable signer.
+const WARNING_PERIOD: Duration = Duration::from_secs(10);
 
-/// Where the signer is, and how it is known.
+/// The connection settings of a remote signer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SignerSettings {
-    /// Its address.
+    /// The signer's address.
     pub address: SignerAddress,
-    /// Certificates, for `tls://`.
+    /// The certificate files, which a `tls://` address requires.
     pub tls: Option<TlsFiles>,
 }
 
-/// A signer elsewhere. Clones share the connection.
+/// A client for a remote signer. Clones share one connection.
 #[derive(Clone)]
-pub struct SignerClient(Arc<Shared>);
+pub struct SignerClient(Arc<SignerConnection>);
 
-struct Shared {
-    dialler: Dialler,
+struct SignerConnection {
+    dialer: SignerDialer,
     public_key: PublicKey,
     verifier: Secp256k1Verifier,
-    stream: Mutex<Option<Box<dyn Stream>>>,
-    /// Somebody was told that the signer is away, and has to be told when it is back.
-    is_missed: AtomicBool,
+    stream: Mutex<Option<Box<dyn SignerStream>>>,
+    /// Whether a signing request failed because the signer was unavailable. If so, consensus must be notified when it
+    /// reconnects.
+    has_failed_request: AtomicBool,
 }
 
-/// Makes connections.
-struct Dialler {
+/// The settings for opening connections to the signer.
+struct SignerDialer {
     address: SignerAddress,
     tls: Option<(TlsConnector, ServerName<'static>)>,
     chain: ChainIdentity,
 }
 
 impl SignerClient {
-    /// Waits until the signer answers.
+    /// Connects to the signer, retrying until it responds.
     ///
     /// # Errors
-    /// A certificate file cannot be used; the signer refuses this node; the shutdown begins.
+    /// Returns an error if a certificate file is unusable, the signer rejects this node, or shutdown starts.
     pub async fn connect(
         settings: &SignerSettings,
         chain: ChainIdentity,
         shutdown: &Shutdown,
     ) -> Result<Self, NodeError> {
-        let dialler = Dialler::new(settings, chain)?;
-        let mut told: Option<Instant> = None;
+        let dialer = SignerDialer::new(settings, chain)?;
+        let mut warned_at: Option<Instant> = None;
         loop {
-            match dialler.dial().await {
+            match dialer.dial().await {
                 Ok((stream, public_key)) => {
-                    tracing::info!(signer = %dialler.address, %public_key, "the signer has this validator's key");
-                    return Ok(Self(Arc::new(Shared {
-                        dialler,
+                    tracing::info!(signer = %dialer.address, %public_key, "connected to the remote signer");
+                    return Ok(Self(Arc::new(SignerConnection {
+                        dialer,
                         public_key,
                         verifier: Secp256k1Verifier::default(),
                         stream: Mutex::new(Some(stream)),
-                        is_missed: AtomicBool::new(false),
+                        has_failed_request: AtomicBool::new(false),
                     })));
                 }
-                Err(refusal @ ConsensusError::SignerRefused { .. }) => return Err(refusal.into()),
-                Err(error) if told.is_none_or(|told| told.elapsed() > REMINDER) => {
-                    told = Some(Instant::now());
-                    tracing::warn!(signer = %dialler.address, %error, "the node waits for its signer before it starts");
+                Err(rejection @ ConsensusError::SignerRejected { .. }) => return Err(rejection.into()),
+                Err(error) if warned_at.is_none_or(|warned_at| warned_at.elapsed() > WARNING_PERIOD) => {
+                    warned_at = Some(Instant::now());
+                    tracing::warn!(signer = %dialer.address, %error, "waiting for the remote signer before starting");
                 }
                 Err(_) => {}
             }
             tokio::select! {
-                () = shutdown.begun() => return Err(NodeError::Interrupted { waiting_for: "the signer" }),
-                () = sleep(LOOK_PERIOD) => {}
+                () = shutdown.triggered() => return Err(NodeError::Interrupted { waiting_for: "the signer" }),
+                () = sleep(HEALTH_CHECK_PERIOD) => {}
             }
         }
     }
 
-    /// The key that the signer has.
+    /// Returns the signer's public key.
     pub fn public_key(&self) -> PublicKey {
         self.0.public_key
     }
 
-    /// Has a statement signed; see [`pervade_consensus::ValidatorSigner::sign`].
+    /// Requests a signature for a statement. See [`pervade_consensus::ValidatorSigner::sign`].
     ///
     /// # Errors
-    /// [`ConsensusError::SignerAway`], [`ConsensusError::SignerRefused`].
+    /// Returns [`ConsensusError::SignerUnavailable`] or [`ConsensusError::SignerRejected`].
     pub async fn sign(&self, statement: &Statement, last: B256) -> Result<Signature, ConsensusError> {
-        let message = statement.message(&self.0.dialler.chain).into();
-        let digest = statement.digest(&self.0.dialler.chain);
-        self.signature(Request::Sign { message, last }, digest).await
+        let message = statement.message(&self.0.dialer.chain).into();
+        let digest = statement.digest(&self.0.dialer.chain);
+        self.signature(SignerRequest::Sign { message, last }, digest).await
     }
 
-    /// Has a new validator's vote for itself signed.
+    /// Requests a signature for a new validator's `join` transaction.
     ///
     /// # Errors
-    /// As [`Self::sign`].
-    pub async fn sign_vote(&self, transaction: &TxEip1559) -> Result<Signature, ConsensusError> {
-        let request = Request::Join { transaction: transaction.encoded_for_signing().into() };
+    /// Returns the same errors as [`Self::sign`].
+    pub async fn sign_join(&self, transaction: &TxEip1559) -> Result<Signature, ConsensusError> {
+        let request = SignerRequest::Join { transaction: transaction.encoded_for_signing().into() };
         self.signature(request, transaction.signature_hash()).await
     }
 
-    /// Others would take the node for a liar if it sent what its signer got wrong.
-    async fn signature(&self, request: Request, digest: B256) -> Result<Signature, ConsensusError> {
-        let answer = self.ask(&request).await.inspect_err(|error| {
-            if matches!(error, ConsensusError::SignerAway { .. }) {
-                self.0.is_missed.store(true, Ordering::Relaxed);
+    /// Sends a signing request and verifies the signature, because peers would penalize this node for an invalid one.
+    async fn signature(&self, request: SignerRequest, digest: B256) -> Result<Signature, ConsensusError> {
+        let response = self.send_request(&request).await.inspect_err(|error| {
+            if matches!(error, ConsensusError::SignerUnavailable { .. }) {
+                self.0.has_failed_request.store(true, Ordering::Relaxed);
             }
         })?;
-        let signature = Signature::try_from(&answer[..]).ok();
-        let holds = |signature: &Signature| self.0.verifier.verify(digest, signature, &self.0.public_key);
-        let wrong = || ConsensusError::SignerRefused { reason: "its answer is no signature of its key".into() };
-        signature.filter(holds).ok_or_else(wrong)
+        let signature = Signature::try_from(&response[..]).ok();
+        let is_valid = |signature: &Signature| self.0.verifier.verify(digest, signature, &self.0.public_key);
+        let invalid = || ConsensusError::SignerRejected {
+            reason: "the response is not a valid signature from the signer's key".into(),
+        };
+        signature.filter(is_valid).ok_or_else(invalid)
     }
 
-    /// Asks on the connection that is there; if that has ended, on a new one. A request may come twice: the signer gives
-    /// the same answer.
-    async fn ask(&self, request: &Request) -> Result<Bytes, ConsensusError> {
-        let mut place = self.0.stream.lock().await;
-        let Some(mut stream) = place.take() else { return Err(away("not connected")) };
-        let answer = match exchange(&mut *stream, request).await {
+    /// Sends a request, and retries it once on a new connection if the current one has closed. Retrying is safe because
+    /// the signer is idempotent.
+    async fn send_request(&self, request: &SignerRequest) -> Result<Bytes, ConsensusError> {
+        let mut connection = self.0.stream.lock().await;
+        let Some(mut stream) = connection.take() else { return Err(unavailable("not connected")) };
+        let response = match exchange(&mut *stream, request).await {
             Err(error) if error.kind() != io::ErrorKind::TimedOut => {
-                stream = self.dial_again().await?;
+                stream = self.reconnect().await?;
                 exchange(&mut *stream, request).await
             }
-            answer => answer,
+            response => response,
         };
-        // A connection that failed is in doubt: its answer may come yet.
-        let answer = answer.map_err(away)?;
-        *place = Some(stream);
-        content(answer)
+        // Discard a failed connection, because a late response could still arrive on it.
+        let response = response.map_err(unavailable)?;
+        *connection = Some(stream);
+        content(response)
     }
 
-    async fn dial_again(&self) -> Result<Box<dyn Stream>, ConsensusError> {
-        let (stream, public_key) = self.0.dialler.dial().await?;
+    async fn reconnect(&self) -> Result<Box<dyn SignerStream>, ConsensusError> {
+        let (stream, public_key) = self.0.dialer.dial().await?;
         if public_key == self.0.public_key {
             return Ok(stream);
         }
-        Err(away(format!("it has another key now, {public_key}: start this node again, if that is right")))
+        Err(unavailable(format!("its key changed to {public_key}; restart this node if that is intended")))
     }
 
-    /// Looks whether the signer is there, and connects if not.
-    async fn look(&self) -> Result<(), ConsensusError> {
-        if self.ask(&Request::Hello(self.0.dialler.chain)).await.is_ok() {
+    /// Checks that the signer responds, and reconnects if it does not.
+    async fn check_health(&self) -> Result<(), ConsensusError> {
+        if self.send_request(&SignerRequest::Hello(self.0.dialer.chain)).await.is_ok() {
             return Ok(());
         }
-        // Without the lock: agreement hears at once that there is no connection.
-        let stream = self.dial_again().await?;
+        // Dial without holding the lock, so that signing requests fail immediately in the meantime.
+        let stream = self.reconnect().await?;
         *self.0.stream.lock().await = Some(stream);
         Ok(())
     }
 
-    /// Looks after the signer until the shutdown begins. `tell` hears how it is, every time; `is_back` is called when it answers
-    /// again after somebody was told that it does not.
-    pub async fn watch(self, shutdown: Shutdown, tell: impl Fn(bool) + Send, is_back: impl Fn() + Send) {
-        let mut away_since: Option<Instant> = None;
-        let mut told = Instant::now();
+    /// Checks the signer's health until shutdown. Calls `report_health` after every check, and `on_reconnect` when the
+    /// signer is reachable again after a failed signing request.
+    pub async fn watch(self, shutdown: Shutdown, report_health: impl Fn(bool) + Send, on_reconnect: impl Fn() + Send) {
+        let mut unavailable_since: Option<Instant> = None;
+        let mut warned_at = Instant::now();
         loop {
             tokio::select! {
-                () = shutdown.begun() => return,
-                () = sleep(LOOK_PERIOD) => {}
+                () = shutdown.triggered() => return,
+                () = sleep(HEALTH_CHECK_PERIOD) => {}
             }
-            let found = self.look().await;
-            tell(found.is_ok());
-            match found {
+            let health = self.check_health().await;
+            report_health(health.is_ok());
+            match health {
                 Ok(()) => {
-                    if let Some(since) = away_since.take() {
-                        tracing::info!(away_seconds = since.elapsed().as_secs(), "the signer is back");
+                    if let Some(since) = unavailable_since.take() {
+                        tracing::info!(outage_seconds = since.elapsed().as_secs(), "remote signer reconnected");
                     }
-                    if self.0.is_missed.swap(false, Ordering::Relaxed) {
-                        is_back();
+                    if self.0.has_failed_request.swap(false, Ordering::Relaxed) {
+                        on_reconnect();
                     }
                 }
                 Err(error) => {
-                    if away_since.is_none() || told.elapsed() > REMINDER {
-                        told = Instant::now();
-                        tracing::warn!(signer = %self.0.dialler.address, %error, "this validator does not vote until its signer is back");
+                    if unavailable_since.is_none() || warned_at.elapsed() > WARNING_PERIOD {
+                        warned_at = Instant::now();
+                        tracing::warn!(signer = %self.0.dialer.address, %error, "remote signer unavailable; not voting until it reconnects");
                     }
-                    away_since.get_or_insert_with(Instant::now);
+                    unavailable_since.get_or_insert_with(Instant::now);
                 }
             }
         }
     }
 }
 
-impl Dialler {
+impl SignerDialer {
     fn new(settings: &SignerSettings, chain: ChainIdentity) -> Result<Self, NodeError> {
-        let wrong = |reason: String| NodeError::Setting { setting: "validator.signer", reason };
+        let invalid = |reason: String| NodeError::Setting { setting: "validator.signer", reason };
         let tls = match (&settings.address, &settings.tls) {
             (SignerAddress::Unix(_), _) => None,
             (SignerAddress::Tls { host, .. }, Some(tls)) => {
                 let name = ServerName::try_from(host.clone());
-                Some((tls.connector()?, name.map_err(|_| wrong(format!("`{host}` is no name for TLS")))?))
+                Some((tls.connector()?, name.map_err(|_| invalid(format!("`{host}` is not a valid TLS server name")))?))
             }
             (SignerAddress::Tls { .. }, None) => {
-                return Err(wrong("tls:// needs --validator.signer-cert and --validator.signer-ca".into()));
+                return Err(invalid(
+                    "a tls:// address requires --validator.signer-cert and --validator.signer-ca".into(),
+                ));
             }
         };
         Ok(Self { address: settings.address.clone(), tls, chain })
     }
 
-    /// A connection that has said hello, and the key at its other end.
-    async fn dial(&self) -> Result<(Box<dyn Stream>, PublicKey), ConsensusError> {
-        let mut stream = in_time(self.connect()).await.map_err(away)?;
-        let greeting = exchange(&mut *stream, &Request::Hello(self.chain)).await.map_err(away)?;
-        let public_key = PublicKey::try_from(&content(greeting)?[..]).map_err(away)?;
+    /// Connects and completes the handshake. Returns the stream and the signer's public key.
+    async fn dial(&self) -> Result<(Box<dyn SignerStream>, PublicKey), ConsensusError> {
+        let mut stream = with_timeout(self.connect()).await.map_err(unavailable)?;
+        let greeting = exchange(&mut *stream, &SignerRequest::Hello(self.chain)).await.map_err(unavailable)?;
+        let public_key = PublicKey::try_from(&content(greeting)?[..]).map_err(unavailable)?;
         Ok((stream, public_key))
     }
 
-    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+    async fn connect(&self) -> io::Result<Box<dyn SignerStream>> {
         match (&self.address, &self.tls) {
             (SignerAddress::Unix(path), _) => Ok(Box::new(UnixStream::connect(path).await?)),
             (SignerAddress::Tls { host, port }, Some((connector, name))) => {
@@ -236,31 +242,31 @@ impl Dialler {
                 stream.set_nodelay(true)?;
                 Ok(Box::new(connector.connect(name.clone(), stream).await?))
             }
-            (SignerAddress::Tls { .. }, None) => Err(io::Error::other("no certificates")),
+            (SignerAddress::Tls { .. }, None) => Err(io::Error::other("no TLS certificates configured")),
         }
     }
 }
 
-async fn exchange(stream: &mut dyn Stream, request: &Request) -> io::Result<Answer> {
-    let answer = in_time(async {
+async fn exchange(stream: &mut dyn SignerStream, request: &SignerRequest) -> io::Result<SignerResponse> {
+    let response = with_timeout(async {
         send(stream, &request.encoded()).await?;
         receive(stream).await
     });
-    Answer::decode(&answer.await?).map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason))
+    SignerResponse::decode(&response.await?).map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(ANSWER_TIME_MAX, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+async fn with_timeout<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(REQUEST_TIMEOUT, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-fn content(answer: Answer) -> Result<Bytes, ConsensusError> {
-    match answer {
-        Answer::Done(content) => Ok(content),
-        Answer::Refused(reason) => Err(ConsensusError::SignerRefused { reason }),
-        Answer::NotNow(reason) => Err(ConsensusError::SignerAway { reason }),
+fn content(response: SignerResponse) -> Result<Bytes, ConsensusError> {
+    match response {
+        SignerResponse::Success(content) => Ok(content),
+        SignerResponse::Rejected(reason) => Err(ConsensusError::SignerRejected { reason }),
+        SignerResponse::Unavailable(reason) => Err(ConsensusError::SignerUnavailable { reason }),
     }
 }
 
-fn away(reason: impl ToString) -> ConsensusError {
-    ConsensusError::SignerAway { reason: reason.to_string() }
+fn unavailable(reason: impl ToString) -> ConsensusError {
+    ConsensusError::SignerUnavailable { reason: reason.to_string() }
 }

@@ -1,7 +1,7 @@
-//! The one transaction that a validator's key signs: its vote for itself, which the validators' votes wait for.
+//! Validates the only transaction that a remote signer signs: a new validator's call to `join`.
 //!
-//! The chain takes it (`join`) from a key that is invited, and from nobody else. So a node that was broken into cannot make its validator
-//! vote for whatever it likes, and a validator that was voted out can come back with the same key.
+//! The chain accepts `join` only from an invited key. A compromised node therefore cannot use the signer to cast
+//! governance votes, and a removed validator can rejoin with the same key.
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_primitives::{B256, TxKind, U256};
 use alloy_rlp::Decodable;
@@ -10,32 +10,32 @@ use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_consensus::ChainIdentity;
 use pervade_contracts::IGovernance;
 
-/// Type byte of EIP-1559.
+/// The type byte of an EIP-1559 transaction.
 const DYNAMIC_FEE: u8 = 2;
-/// Most that the vote may cost: an ether, as much as its account is given.
+/// The maximum cost of the transaction: one ether, which is the amount that a new validator's account is funded with.
 const COST_WEI_MAX: u128 = 1_000_000_000_000_000_000;
 
-/// The digest of the vote, if it may be signed.
+/// Returns the signing hash of an encoded `join` transaction.
 ///
 /// # Errors
-/// Why not.
-pub(super) fn digest_of_vote(bytes: &[u8], chain: &ChainIdentity) -> Result<B256, String> {
-    let transaction = decode(bytes).ok_or("is no unsigned transaction of type 2")?;
-    let is_vote = transaction.to == TxKind::Call(GOVERNANCE_ADDRESS)
+/// Returns the reason if the transaction must not be signed.
+pub(super) fn join_digest(bytes: &[u8], chain: &ChainIdentity) -> Result<B256, String> {
+    let transaction = decode(bytes).ok_or("not an unsigned EIP-1559 transaction")?;
+    let is_join = transaction.to == TxKind::Call(GOVERNANCE_ADDRESS)
         && transaction.value == U256::ZERO
         && IGovernance::joinCall::abi_decode(&transaction.input).is_ok();
-    if !is_vote {
-        return Err("is no vote of a new validator for itself".into());
+    if !is_join {
+        return Err("transaction is not a call to `join`".into());
     }
     if transaction.chain_id != chain.chain_id {
-        return Err(format!("is for chain {}, not {}", transaction.chain_id, chain.chain_id));
+        return Err(format!("transaction is for chain {}, not {}", transaction.chain_id, chain.chain_id));
     }
     if u128::from(transaction.gas_limit).saturating_mul(transaction.max_fee_per_gas) > COST_WEI_MAX {
-        return Err("may cost more than an ether".into());
+        return Err("transaction may cost more than one ether".into());
     }
-    // Else a node that was broken into could have it sign tips, one after the other.
+    // Otherwise a compromised node could drain the account through repeated tips.
     if transaction.max_priority_fee_per_gas > 0 {
-        return Err("has a tip".into());
+        return Err("transaction has a priority fee".into());
     }
     Ok(transaction.signature_hash())
 }
@@ -64,25 +64,25 @@ mod tests {
         }
     }
 
-    fn judge(transaction: &TxEip1559) -> Result<B256, String> {
-        digest_of_vote(&transaction.encoded_for_signing(), &CHAIN)
+    fn check(transaction: &TxEip1559) -> Result<B256, String> {
+        join_digest(&transaction.encoded_for_signing(), &CHAIN)
     }
 
     #[test]
-    fn a_validator_may_vote_for_itself_and_nothing_else() {
-        assert_eq!(judge(&joining()).unwrap(), joining().signature_hash());
+    fn signs_only_join_transactions() {
+        assert_eq!(check(&joining()).unwrap(), joining().signature_hash());
         let any_vote = IGovernance::voteCall { proposalId: U256::from(3), support: true }.abi_encode();
         for (transaction, reason) in [
-            (TxEip1559 { input: any_vote.into(), ..joining() }, "no vote of a new validator"),
-            (TxEip1559 { value: U256::from(1), ..joining() }, "no vote of a new validator"),
-            (TxEip1559 { to: TxKind::Call(Address::ZERO), ..joining() }, "no vote of a new validator"),
-            (TxEip1559 { input: Default::default(), ..joining() }, "no vote of a new validator"),
+            (TxEip1559 { input: any_vote.into(), ..joining() }, "not a call to `join`"),
+            (TxEip1559 { value: U256::from(1), ..joining() }, "not a call to `join`"),
+            (TxEip1559 { to: TxKind::Call(Address::ZERO), ..joining() }, "not a call to `join`"),
+            (TxEip1559 { input: Default::default(), ..joining() }, "not a call to `join`"),
             (TxEip1559 { chain_id: 8, ..joining() }, "is for chain 8, not 7"),
-            (TxEip1559 { max_fee_per_gas: 2_000_000_000_000, ..joining() }, "more than an ether"),
-            (TxEip1559 { max_priority_fee_per_gas: 1, ..joining() }, "has a tip"),
+            (TxEip1559 { max_fee_per_gas: 2_000_000_000_000, ..joining() }, "more than one ether"),
+            (TxEip1559 { max_priority_fee_per_gas: 1, ..joining() }, "has a priority fee"),
         ] {
-            assert!(judge(&transaction).unwrap_err().contains(reason), "{reason}");
+            assert!(check(&transaction).unwrap_err().contains(reason), "{reason}");
         }
-        assert!(digest_of_vote(&[2], &CHAIN).is_err());
+        assert!(join_digest(&[2], &CHAIN).is_err());
     }
 }

@@ -1,17 +1,17 @@
-//! Keys that a signer may have: in its memory, or in a module that keeps it.
+//! The key backends of a remote signer: an in-memory key or a hardware security module.
 use alloy_primitives::B256;
 use pervade_consensus::{ConsensusError, PublicKey, Secp256k1Signer, Signature, Signer, Statement, ValidatorSigner};
 use std::sync::Arc;
 
 /// A secp256k1 key that signs digests.
 pub trait SigningKey: Send + Sync {
-    /// The public key.
+    /// Returns the public key.
     fn public_key(&self) -> PublicKey;
 
-    /// Signs a digest, in the form that [`pervade_consensus::signing`] has.
+    /// Signs a digest, in the format of [`pervade_consensus::signing`].
     ///
     /// # Errors
-    /// [`ConsensusError::SignerAway`]: what keeps the key does not answer.
+    /// Returns [`ConsensusError::SignerUnavailable`] if the key backend does not respond.
     fn sign(&self, digest: B256) -> Result<Signature, ConsensusError>;
 }
 
@@ -25,10 +25,10 @@ impl SigningKey for Secp256k1Signer {
     }
 }
 
-/// The key behind a signing record.
-pub(super) struct Recorded(pub(super) Arc<dyn SigningKey>);
+/// An adapter that exposes a [`SigningKey`] as a [`ValidatorSigner`]. It has no slashing protection of its own.
+pub(super) struct KeyAdapter(pub(super) Arc<dyn SigningKey>);
 
-impl ValidatorSigner for Recorded {
+impl ValidatorSigner for KeyAdapter {
     fn public_key(&self) -> PublicKey {
         self.0.public_key()
     }

@@ -1,7 +1,7 @@
-//! Where a signer listens: a socket file that only its owner may open, or a port with mutual TLS.
+//! The remote signer's listener: a Unix socket that only its owner can open, or a TCP port with mutual TLS.
 use super::{
     SignerAddress, SignerService, TlsFiles,
-    protocol::{Stream, receive, send},
+    protocol::{SignerStream, receive, send},
 };
 use crate::{NodeError, shutdown::Shutdown};
 use pervade_rpc::bind_private;
@@ -13,74 +13,76 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-/// Connections at a time: a validator's node, another one that takes over, and some that are dead and not noticed yet.
+/// The maximum number of concurrent connections. It allows for a primary node, a standby node and some dead connections
+/// that have not timed out.
 const CONNECTIONS_MAX: usize = 16;
-/// A connection without a request for so long is closed. Nodes say hello every second.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
-/// Longest time until a connection speaks TLS, and until an answer is taken.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
-/// Wait after a failed accept: the host has too little of something.
+/// The time after which an idle connection is closed. Nodes send a health check at least every second.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the TLS handshake and for writing a response.
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay after a failed `accept`, which usually indicates resource exhaustion.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 
-/// A bound address.
-pub struct Listener {
-    socket: Socket,
+/// A bound listening socket.
+pub struct SignerListener {
+    socket: ListenSocket,
     acceptor: Option<TlsAcceptor>,
 }
 
-enum Socket {
+enum ListenSocket {
     Unix(UnixListener, PathBuf),
     Tcp(TcpListener),
 }
 
-/// A connection before TLS.
-enum Raw {
+/// An accepted connection, before any TLS handshake.
+enum AcceptedStream {
     Unix(UnixStream),
     Tcp(TcpStream, TlsAcceptor),
 }
 
-impl Listener {
-    /// Binds an address. A socket file that a killed signer has left is replaced.
+impl SignerListener {
+    /// Binds an address, replacing a stale socket file from a killed signer.
     ///
     /// # Errors
-    /// Another program listens there; the address cannot be bound; a certificate file cannot be used.
+    /// Returns an error if the address is in use or cannot be bound, or if a certificate file is unusable.
     pub async fn bind(address: &SignerAddress, tls: Option<&TlsFiles>) -> Result<Self, NodeError> {
         let failed = |source| NodeError::Serve { what: format!("nodes at {address}"), source };
         match (address, tls) {
             (SignerAddress::Unix(path), _) => {
                 let listener = bind_private(path).and_then(UnixListener::from_std);
-                Ok(Self { socket: Socket::Unix(listener.map_err(failed)?, path.clone()), acceptor: None })
+                Ok(Self { socket: ListenSocket::Unix(listener.map_err(failed)?, path.clone()), acceptor: None })
             }
             (SignerAddress::Tls { host, port }, Some(tls)) => {
                 let acceptor = Some(tls.acceptor()?);
                 let listener = TcpListener::bind((host.as_str(), *port)).await.map_err(failed)?;
-                Ok(Self { socket: Socket::Tcp(listener), acceptor })
+                Ok(Self { socket: ListenSocket::Tcp(listener), acceptor })
             }
             (SignerAddress::Tls { .. }, None) => {
-                let reason = "tls:// needs --cert and --ca: nobody else may reach the key".into();
+                let reason =
+                    "a tls:// address requires --cert and --ca, so that only authorized nodes can use the key".into();
                 Err(NodeError::Setting { setting: "listen", reason })
             }
         }
     }
 
-    /// The port that was bound, with TLS.
+    /// Returns the bound TCP address, or `None` for a Unix socket.
     pub fn local_addr(&self) -> Option<SocketAddr> {
         match &self.socket {
-            Socket::Tcp(listener) => listener.local_addr().ok(),
-            Socket::Unix(..) => None,
+            ListenSocket::Tcp(listener) => listener.local_addr().ok(),
+            ListenSocket::Unix(..) => None,
         }
     }
 
-    /// Serves nodes until the shutdown begins.
+    /// Serves nodes until shutdown.
     ///
     /// # Errors
-    /// The signing record cannot be written any more.
+    /// Returns an error if the sign state cannot be written.
     pub async fn serve(self, service: Arc<SignerService>, shutdown: Shutdown) -> Result<(), NodeError> {
         let mut connections = JoinSet::new();
-        let ended = loop {
+        let result = loop {
             let accepted = tokio::select! {
-                () = shutdown.begun() => break Ok(()),
-                Some(ended) = connections.join_next() => match ended {
+                () = shutdown.triggered() => break Ok(()),
+                Some(result) = connections.join_next() => match result {
                     Ok(Err(fatal)) => break Err(fatal),
                     _ => continue,
                 },
@@ -88,58 +90,63 @@ impl Listener {
             };
             match accepted {
                 Ok(raw) if connections.len() < CONNECTIONS_MAX => {
-                    connections.spawn(converse(raw, service.clone()));
+                    connections.spawn(serve_connection(raw, service.clone()));
                 }
-                Ok(_) => tracing::warn!(connections = CONNECTIONS_MAX, "too many connections: one more is closed"),
+                Ok(_) => tracing::warn!(
+                    connections = CONNECTIONS_MAX,
+                    "connection limit reached; closing the new connection"
+                ),
                 Err(error) => {
-                    tracing::warn!(%error, "a connection is not accepted");
+                    tracing::warn!(%error, "failed to accept connection");
                     sleep(ACCEPT_PAUSE).await;
                 }
             }
         };
         connections.shutdown().await;
-        if let Socket::Unix(_, path) = &self.socket {
-            // Whoever starts next replaces it.
+        if let ListenSocket::Unix(_, path) = &self.socket {
+            // A failure is harmless, because the next signer replaces the file.
             let _ = fs::remove_file(path);
         }
-        ended
+        result
     }
 
-    async fn accept(&self) -> io::Result<Raw> {
+    async fn accept(&self) -> io::Result<AcceptedStream> {
         match (&self.socket, &self.acceptor) {
-            (Socket::Unix(listener, _), _) => Ok(Raw::Unix(listener.accept().await?.0)),
-            (Socket::Tcp(listener), Some(acceptor)) => Ok(Raw::Tcp(listener.accept().await?.0, acceptor.clone())),
-            (Socket::Tcp(_), None) => Err(io::Error::other("no TLS")),
+            (ListenSocket::Unix(listener, _), _) => Ok(AcceptedStream::Unix(listener.accept().await?.0)),
+            (ListenSocket::Tcp(listener), Some(acceptor)) => {
+                Ok(AcceptedStream::Tcp(listener.accept().await?.0, acceptor.clone()))
+            }
+            (ListenSocket::Tcp(_), None) => Err(io::Error::other("TLS is not configured")),
         }
     }
 }
 
-/// Answers a connection until it ends. An error is fatal for the signer.
-async fn converse(raw: Raw, service: Arc<SignerService>) -> Result<(), NodeError> {
-    let mut stream: Box<dyn Stream> = match raw {
-        Raw::Unix(stream) => Box::new(stream),
-        Raw::Tcp(stream, acceptor) => {
-            // Answers are small, and each is waited for.
+/// Serves requests until the connection closes. Any returned error is fatal for the signer.
+async fn serve_connection(raw: AcceptedStream, service: Arc<SignerService>) -> Result<(), NodeError> {
+    let mut stream: Box<dyn SignerStream> = match raw {
+        AcceptedStream::Unix(stream) => Box::new(stream),
+        AcceptedStream::Tcp(stream, acceptor) => {
+            // Responses are small and latency-sensitive.
             let _ = stream.set_nodelay(true);
-            match timeout(ANSWER_TIME_MAX, acceptor.accept(stream)).await {
+            match timeout(IO_TIMEOUT, acceptor.accept(stream)).await {
                 Ok(Ok(stream)) => Box::new(stream),
                 Ok(Err(error)) => {
-                    tracing::warn!(%error, "a connection is refused");
+                    tracing::warn!(%error, "TLS handshake failed");
                     return Ok(());
                 }
                 Err(_) => return Ok(()),
             }
         }
     };
-    tracing::debug!("a node is connected");
-    while let Ok(Ok(frame)) = timeout(IDLE_TIME_MAX, receive(&mut *stream)).await {
+    tracing::debug!("node connected");
+    while let Ok(Ok(frame)) = timeout(IDLE_TIMEOUT, receive(&mut *stream)).await {
         let service = service.clone();
-        let answer = tokio::task::spawn_blocking(move || service.answer(&frame)).await;
-        let answer = answer.map_err(|e| NodeError::Stopped { part: "the signer", reason: e.to_string() })??;
-        if !matches!(timeout(ANSWER_TIME_MAX, send(&mut *stream, &answer.encoded())).await, Ok(Ok(()))) {
+        let response = tokio::task::spawn_blocking(move || service.handle(&frame)).await;
+        let response = response.map_err(|e| NodeError::Stopped { part: "the signer", reason: e.to_string() })??;
+        if !matches!(timeout(IO_TIMEOUT, send(&mut *stream, &response.encoded())).await, Ok(Ok(()))) {
             break;
         }
     }
-    tracing::debug!("a node is gone");
+    tracing::debug!("node disconnected");
     Ok(())
 }

@@ -1,13 +1,14 @@
-//! A validator's key in a process of its own: `pervade signer`, and how a node speaks to it.
+//! The remote signer (`pervade signer`), which keeps a validator's key in a separate process, and the node's client for
+//! it.
 //!
 //! ```text
-//!   node: machine ─► log, synced ─► client ══ socket file or mutual TLS ══► service ─► record, synced ─► key
-//!                                      ▲                                                                  │
-//!                                      └──────────────────────────── signature ◄──────────────────────────┘
+//!   node: consensus ─► sync WAL ─► client ══ Unix socket or mutual TLS ══► service ─► key ─► sync sign state
+//!                                    ▲                                                             │
+//!                                    └────────────────────────── signature ◄───────────────────────┘
 //! ```
 //!
-//! The signer believes nothing that a node says but the bytes that are to be signed, which it reads itself. What it signs once and
-//! never again is in [`pervade_consensus::RecordingSigner`]. Why it is so: `docs/decisions/0038-signer.md`.
+//! The signer does not trust the node, and parses the bytes to be signed itself. [`pervade_consensus::ProtectedSigner`]
+//! describes its slashing protection, and `docs/decisions/0038-signer.md` explains the design.
 mod address;
 mod client;
 mod joining;
@@ -21,7 +22,7 @@ mod tls;
 pub use address::SignerAddress;
 pub use client::{SignerClient, SignerSettings};
 pub use key::SigningKey;
-pub use listener::Listener;
+pub use listener::SignerListener;
 pub use pkcs11::{Pkcs11Key, Pkcs11Settings};
-pub use service::{RecordFolder, SignerService};
+pub use service::{SignStateDirectory, SignerService};
 pub use tls::TlsFiles;

@@ -1,7 +1,7 @@
-//! A key that a hardware security module keeps and never shows (PKCS #11 2.40).
+//! A non-extractable key in a hardware security module (PKCS #11 2.40).
 //!
-//! Such a module signs with `CKM_ECDSA`: `r` and `s` of 32 bytes each, `s` in either half of the order, and nothing to recover
-//! the key by. What the chain takes is made of that here.
+//! The `CKM_ECDSA` mechanism returns `r` and `s`, 32 bytes each, with a possibly high `s` and no recovery ID. This
+//! module converts that to the signature format of the chain.
 use super::SigningKey;
 use crate::NodeError;
 use alloy_primitives::{B256, hex};
@@ -18,71 +18,74 @@ use parking_lot::Mutex;
 use pervade_consensus::{ConsensusError, PublicKey, Signature};
 use std::path::PathBuf;
 
-/// Object identifier of secp256k1, in DER (SEC 2, A.2.1).
+/// The DER-encoded object identifier of secp256k1 (SEC 2, A.2.1).
 const CURVE: [u8; 7] = hex!("06052b8104000a");
-/// An uncompressed point as an octet string in DER begins so.
+/// The DER octet string header that precedes an uncompressed point.
 const POINT_HEADER: [u8; 2] = [0x04, 0x41];
-/// What `v` adds to the recovery id.
+/// The offset that is added to the recovery ID to form `v`.
 const RECOVERY_ID_OFFSET: u8 = 27;
 
-/// Where a key is.
+/// The location of a key in a PKCS #11 module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pkcs11Settings {
-    /// The module's library.
+    /// The path of the module's shared library.
     pub module: PathBuf,
-    /// Label of the token.
+    /// The label of the token.
     pub token: String,
-    /// Label of the key pair.
+    /// The label of the key pair.
     pub label: String,
 }
 
-/// A key in a module.
+/// A key that is held by a PKCS #11 module.
 pub struct Pkcs11Key {
     context: Pkcs11,
     settings: Pkcs11Settings,
     pin: AuthPin,
-    /// A session that is logged in, with the private key. `None` after an error: the next signature opens another.
+    /// The authenticated session and the private key handle. It is `None` after an error, and the next signature opens
+    /// a new session.
     session: Mutex<Option<(Session, ObjectHandle)>>,
     point: VerifyingKey,
 }
 
 impl Pkcs11Key {
-    /// Logs in, and finds the key.
+    /// Logs in to the token and finds the key.
     ///
     /// # Errors
-    /// The module cannot be loaded; there is no such token or key; the PIN is wrong; the key is of another curve.
+    /// Returns an error if the module cannot be loaded, the token or key does not exist, the PIN is wrong, or the key
+    /// is not on secp256k1.
     pub fn open(settings: Pkcs11Settings, pin: String) -> Result<Self, NodeError> {
-        let wrong = |reason: String| NodeError::Key { file: settings.module.clone(), field: "pkcs11".into(), reason };
-        let failed = |error: Error| wrong(error.to_string());
+        let key_error =
+            |reason: String| NodeError::Key { file: settings.module.clone(), field: "pkcs11".into(), reason };
+        let failed = |error: Error| key_error(error.to_string());
         let context = Pkcs11::new(&settings.module).map_err(failed)?;
         context.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)).map_err(failed)?;
         let pin = AuthPin::new(pin.into());
-        let (session, key) = open_session(&context, &settings, &pin).map_err(wrong)?;
-        let public = find(&session, &settings, ObjectClass::PUBLIC_KEY).map_err(wrong)?;
+        let (session, key) = open_session(&context, &settings, &pin).map_err(key_error)?;
+        let public = find(&session, &settings, ObjectClass::PUBLIC_KEY).map_err(key_error)?;
         let attributes =
             session.get_attributes(public, &[AttributeType::EcParams, AttributeType::EcPoint]).map_err(failed)?;
-        let point = read_point(&attributes).map_err(wrong)?;
+        let point = read_point(&attributes).map_err(key_error)?;
         Ok(Self { context, pin, session: Mutex::new(Some((session, key))), point, settings })
     }
 
     fn raw_signature(&self, digest: B256) -> Result<Vec<u8>, String> {
-        let mut place = self.session.lock();
-        // A session ends with the module's connection: one that was there gets a second chance.
-        for is_known in [place.is_some(), false] {
-            let (session, key) = match place.take() {
+        let mut cached = self.session.lock();
+        // A cached session may have expired with the module's connection, so retry once with a new session.
+        for is_cached in [cached.is_some(), false] {
+            let (session, key) = match cached.take() {
                 Some(open) => open,
                 None => open_session(&self.context, &self.settings, &self.pin)?,
             };
             match session.sign(&Mechanism::Ecdsa, key, digest.as_slice()) {
                 Ok(signature) => {
-                    *place = Some((session, key));
+                    *cached = Some((session, key));
                     return Ok(signature);
                 }
-                Err(error) if !is_known => return Err(error.to_string()),
+                Err(error) if !is_cached => return Err(error.to_string()),
                 Err(_) => {}
             }
         }
-        Err("no session".to_owned())
+        Err("failed to open a session".to_owned())
     }
 }
 
@@ -92,15 +95,15 @@ impl SigningKey for Pkcs11Key {
     }
 
     fn sign(&self, digest: B256) -> Result<Signature, ConsensusError> {
-        let raw = self.raw_signature(digest).map_err(|reason| ConsensusError::SignerAway { reason })?;
-        complete(&raw, digest, &self.point).ok_or_else(|| ConsensusError::SignerAway {
-            reason: "what the module answers is no signature of its key".into(),
+        let raw = self.raw_signature(digest).map_err(|reason| ConsensusError::SignerUnavailable { reason })?;
+        to_recoverable(&raw, digest, &self.point).ok_or_else(|| ConsensusError::SignerUnavailable {
+            reason: "the PKCS #11 module returned an invalid signature".into(),
         })
     }
 }
 
-/// The lower `s`, and the byte by which the key is recovered.
-fn complete(raw: &[u8], digest: B256, point: &VerifyingKey) -> Option<Signature> {
+/// Normalizes `s` to the lower half and appends the recovery byte `v`.
+fn to_recoverable(raw: &[u8], digest: B256, point: &VerifyingKey) -> Option<Signature> {
     let signature = CurveSignature::from_slice(raw).ok()?;
     let signature = signature.normalize_s().unwrap_or(signature);
     let id = RecoveryId::trial_recovery_from_prehash(point, digest.as_slice(), &signature).ok()?;
@@ -116,26 +119,27 @@ fn open_session(context: &Pkcs11, settings: &Pkcs11Settings, pin: &AuthPin) -> R
         }
         let session = context.open_ro_session(slot).map_err(text)?;
         match session.login(UserType::User, Some(pin)) {
-            // One login is for all sessions of a process.
+            // A login applies to all sessions of the process.
             Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {}
             Err(error) => return Err(format!("token `{}`: {error}", settings.token)),
         }
         let key = find(&session, settings, ObjectClass::PRIVATE_KEY)?;
         return Ok((session, key));
     }
-    Err(format!("has no token `{}`", settings.token))
+    Err(format!("token `{}` not found", settings.token))
 }
 
-/// The object of a class that has the key's label: there must be one.
+/// Finds the single object of `class` that has the key's label.
 fn find(session: &Session, settings: &Pkcs11Settings, class: ObjectClass) -> Result<ObjectHandle, String> {
     let Pkcs11Settings { token, label, .. } = settings;
     let template =
         [Attribute::Class(class), Attribute::KeyType(KeyType::EC), Attribute::Label(label.as_bytes().to_vec())];
     match session.find_objects(&template).map_err(|error| error.to_string())?.as_slice() {
-        [one] => Ok(*one),
-        found => {
-            Err(format!("token `{token}` has {} keys `{label}` of elliptic curves ({class}), not one", found.len()))
-        }
+        [handle] => Ok(*handle),
+        found => Err(format!(
+            "token `{token}` has {} elliptic curve keys labeled `{label}` ({class}); expected exactly one",
+            found.len()
+        )),
     }
 }
 
@@ -143,14 +147,14 @@ fn read_point(attributes: &[Attribute]) -> Result<VerifyingKey, String> {
     let mut point = None;
     for attribute in attributes {
         match attribute {
-            Attribute::EcParams(curve) if *curve != CURVE => return Err("the key is not of the curve secp256k1".into()),
-            // Some modules leave the header out.
+            Attribute::EcParams(curve) if *curve != CURVE => return Err("the key is not on the secp256k1 curve".into()),
+            // Some modules omit the header.
             Attribute::EcPoint(bytes) => point = Some(bytes.strip_prefix(&POINT_HEADER).unwrap_or(bytes)),
             _ => {}
         }
     }
     let point = point.and_then(|point| VerifyingKey::from_sec1_bytes(point).ok());
-    point.ok_or_else(|| "the key's public half is no point of its curve".into())
+    point.ok_or_else(|| "the public key is not a valid curve point".into())
 }
 
 #[cfg(test)]
@@ -160,7 +164,7 @@ mod tests {
     use pervade_consensus::{Secp256k1Verifier, Verifier};
 
     #[test]
-    fn a_signature_of_either_half_becomes_the_one_that_is_taken() {
+    fn normalizes_high_and_low_s_signatures() {
         let key = CurveKey::from_slice(&[7; 32]).unwrap();
         let public_key = PublicKey::from_slice(key.verifying_key().to_encoded_point(true).as_bytes());
         for number in 0..20 {
@@ -169,11 +173,11 @@ mod tests {
             let (r, s) = low.split_scalars();
             let high = CurveSignature::from_scalars(r, -s).unwrap();
             for raw in [low, high] {
-                let signature = complete(&raw.to_bytes(), digest, key.verifying_key()).unwrap();
+                let signature = to_recoverable(&raw.to_bytes(), digest, key.verifying_key()).unwrap();
                 assert!(Secp256k1Verifier::default().verify(digest, &signature, &public_key), "{number}");
             }
         }
-        assert!(complete(&[1; 64], B256::ZERO, key.verifying_key()).is_none());
-        assert!(complete(&[1; 63], B256::ZERO, key.verifying_key()).is_none());
+        assert!(to_recoverable(&[1; 64], B256::ZERO, key.verifying_key()).is_none());
+        assert!(to_recoverable(&[1; 63], B256::ZERO, key.verifying_key()).is_none());
     }
 }

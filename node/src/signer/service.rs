@@ -1,41 +1,42 @@
-//! Answers nodes, with a key and its signing record.
+//! Handles signing requests with a key and its sign state.
 use super::{
-    joining::digest_of_vote,
-    key::{Recorded, SigningKey},
-    protocol::{Answer, Request},
+    joining::join_digest,
+    key::{KeyAdapter, SigningKey},
+    protocol::{SignerRequest, SignerResponse},
 };
 use crate::NodeError;
 use alloy_primitives::Bytes;
 use parking_lot::Mutex;
-use pervade_consensus::{ChainIdentity, ConsensusError, FolderStore, MissingRecord, RecordingSigner, Signature};
+use pervade_consensus::{ChainIdentity, ConsensusError, DirectoryStore, MissingSignState, ProtectedSigner, Signature};
 use std::{
     fs::{File, TryLockError},
     path::Path,
     sync::Arc,
 };
 
-/// Held by the one process that signs by the record in its folder.
+/// The name of the lock file that gives one process exclusive use of the sign state.
 const LOCK_FILE: &str = "lock";
 
-/// The folder of a signing record, for this process alone.
-pub struct RecordFolder {
-    store: FolderStore,
+/// A sign state directory that this process has locked.
+pub struct SignStateDirectory {
+    store: DirectoryStore,
     lock: File,
 }
 
-impl RecordFolder {
-    /// Opens the folder, which is made if it is not there.
+impl SignStateDirectory {
+    /// Opens and locks the directory, creating it if necessary.
     ///
     /// # Errors
-    /// Another signer has it; it cannot be used.
-    pub fn open(folder: &Path) -> Result<Self, NodeError> {
-        let store = FolderStore::open(folder).map_err(NodeError::file("open", folder))?;
-        let path = folder.join(LOCK_FILE);
+    /// Returns an error if another signer holds the lock or the directory is not accessible.
+    pub fn open(directory: &Path) -> Result<Self, NodeError> {
+        let store = DirectoryStore::open(directory).map_err(NodeError::file("open", directory))?;
+        let path = directory.join(LOCK_FILE);
         let lock = File::create(&path).map_err(NodeError::file("open", &path))?;
         match lock.try_lock() {
             Ok(()) => Ok(Self { store, lock }),
             Err(TryLockError::WouldBlock) => {
-                let reason = format!("another signer works with {}: there is one for a record", folder.display());
+                let reason =
+                    format!("another signer is using {}; only one signer may use a sign state", directory.display());
                 Err(NodeError::Setting { setting: "record", reason })
             }
             Err(TryLockError::Error(error)) => Err(NodeError::file("lock", path)(error)),
@@ -43,34 +44,34 @@ impl RecordFolder {
     }
 }
 
-/// A key with its signing record, for any number of connections.
+/// A key with its sign state, shared by all connections.
 pub struct SignerService {
     chain: ChainIdentity,
     key: Arc<dyn SigningKey>,
-    signer: Mutex<RecordingSigner>,
-    /// Dropped with the process.
+    signer: Mutex<ProtectedSigner>,
+    /// The directory lock, which is held until the service is dropped.
     _lock: File,
 }
 
 impl SignerService {
-    /// Opens the record of this key, or makes it if that is allowed.
+    /// Opens the key's sign state, or creates it if `missing` permits.
     ///
     /// # Errors
-    /// The record is missing, damaged, or another key's.
+    /// Returns an error if the sign state is missing, is corrupt or belongs to another key.
     pub fn open(
         key: Arc<dyn SigningKey>,
         chain: ChainIdentity,
-        folder: RecordFolder,
-        missing: MissingRecord,
+        directory: SignStateDirectory,
+        missing: MissingSignState,
     ) -> Result<Self, NodeError> {
-        let RecordFolder { store, lock } = folder;
-        let recorded = Box::new(Recorded(key.clone()));
-        match RecordingSigner::open(recorded, chain, Box::new(store), missing) {
+        let SignStateDirectory { store, lock } = directory;
+        let adapter = Box::new(KeyAdapter(key.clone()));
+        match ProtectedSigner::open(adapter, chain, Box::new(store), missing) {
             Ok(signer) => Ok(Self { chain, key, signer: Mutex::new(signer), _lock: lock }),
-            Err(ConsensusError::SigningRecordMissing { file }) => {
+            Err(ConsensusError::SignStateMissing { file }) => {
                 let reason = format!(
-                    "has no file `{file}`, which says what this key has signed: move it there from the data/consensus of its node. For a \
-                     key that has signed nothing add --silent-through 0"
+                    "sign state file `{file}` not found; move it here from data/consensus of the validator's node. If the key \
+                     has never signed, pass --silent-through 0"
                 );
                 Err(NodeError::Setting { setting: "record", reason })
             }
@@ -78,45 +79,49 @@ impl SignerService {
         }
     }
 
-    /// Height that was signed last; 0 if there is none.
+    /// Returns the height of the last signature, or 0 if there is none.
     pub fn height(&self) -> u64 {
         self.signer.lock().state().height
     }
 
-    /// Answers a frame.
+    /// Handles a request frame.
     ///
     /// # Errors
-    /// The record cannot be written any more: the process has to end.
-    pub(super) fn answer(&self, frame: &[u8]) -> Result<Answer, ConsensusError> {
-        let signed = match Request::decode(frame) {
-            Ok(Request::Hello(chain)) => return Ok(self.greet(&chain)),
-            Ok(Request::Sign { message, last }) => self.signer.lock().sign(&message, last),
-            Ok(Request::Join { transaction }) => match digest_of_vote(&transaction, &self.chain) {
+    /// Returns an error if the sign state cannot be written. The process must then exit.
+    pub(super) fn handle(&self, frame: &[u8]) -> Result<SignerResponse, ConsensusError> {
+        let signed = match SignerRequest::decode(frame) {
+            Ok(SignerRequest::Hello(chain)) => return Ok(self.handle_hello(&chain)),
+            Ok(SignerRequest::Sign { message, last }) => self.signer.lock().sign(&message, last),
+            Ok(SignerRequest::Join { transaction }) => match join_digest(&transaction, &self.chain) {
                 Ok(digest) => self.key.sign(digest),
-                Err(reason) => return Ok(Answer::Refused(reason)),
+                Err(reason) => return Ok(SignerResponse::Rejected(reason)),
             },
-            Err(reason) => return Ok(Answer::Refused(reason)),
+            Err(reason) => return Ok(SignerResponse::Rejected(reason)),
         };
-        answer_of(signed)
+        to_response(signed)
     }
 
-    fn greet(&self, chain: &ChainIdentity) -> Answer {
+    fn handle_hello(&self, chain: &ChainIdentity) -> SignerResponse {
         if *chain == self.chain {
-            return Answer::Done(Bytes::copy_from_slice(self.key.public_key().as_slice()));
+            return SignerResponse::Success(Bytes::copy_from_slice(self.key.public_key().as_slice()));
         }
         let name = |chain: &ChainIdentity| format!("{} with genesis {}", chain.chain_id, chain.genesis_hash);
-        Answer::Refused(format!("the node is of chain {}, the signer of chain {}", name(chain), name(&self.chain)))
+        SignerResponse::Rejected(format!(
+            "chain mismatch: the node is on chain {}, but the signer is on chain {}",
+            name(chain),
+            name(&self.chain)
+        ))
     }
 }
 
-fn answer_of(signed: Result<Signature, ConsensusError>) -> Result<Answer, ConsensusError> {
+fn to_response(signed: Result<Signature, ConsensusError>) -> Result<SignerResponse, ConsensusError> {
     match signed {
-        Ok(signature) => Ok(Answer::Done(Bytes::copy_from_slice(signature.as_slice()))),
-        Err(ConsensusError::SignerAway { reason }) => Ok(Answer::NotNow(reason)),
-        Err(error @ (ConsensusError::File { .. } | ConsensusError::RecordBroken)) => Err(error),
-        Err(refusal) => {
-            tracing::warn!(reason = %refusal, "a signature is refused");
-            Ok(Answer::Refused(refusal.to_string()))
+        Ok(signature) => Ok(SignerResponse::Success(Bytes::copy_from_slice(signature.as_slice()))),
+        Err(ConsensusError::SignerUnavailable { reason }) => Ok(SignerResponse::Unavailable(reason)),
+        Err(error @ (ConsensusError::File { .. } | ConsensusError::WriteFailed)) => Err(error),
+        Err(rejection) => {
+            tracing::warn!(reason = %rejection, "signing request rejected");
+            Ok(SignerResponse::Rejected(rejection.to_string()))
         }
     }
 }

@@ -1,11 +1,12 @@
-//! [`Backfill`]: fetches the blocks before a snapshot from peers, while the node runs.
+//! Downloads the blocks that precede a snapshot from peers while the node runs.
 //!
 //! ```text
-//! parent hash of the first block here ──► segment from a peer ──► hashes, roots, certificates ──► one batch ─┐
-//!                  ▲                                                                                         │
-//!                  └─────────────────────────────────────────────────────────────────────────────────────────┘
+//! parent hash of the first stored block ──► segment from a peer ──► verify hashes, roots, certificates ──► store ─┐
+//!                  ▲                                                                                              │
+//!                  └──────────────────────────────────────────────────────────────────────────────────────────────┘
 //! ```
-//! Nothing is executed. The first block in storage is the only record of progress, so a restart resumes there.
+//!
+//! The blocks are not executed. The first stored block is the only record of progress, so a restart resumes from there.
 use super::{
     LOG_PERIOD,
     message::{SLICE_BYTES, SnapshotRequest},
@@ -18,7 +19,7 @@ use crate::{
 };
 use pervade_chainspec::{encode_validator_set, validator_set_hash};
 use pervade_evm_ext::governance::validator_set;
-use pervade_p2p::{NetworkHandle, Offence, PeerId, Protocol};
+use pervade_p2p::{NetworkHandle, Offense, PeerId, Protocol};
 use pervade_storage::StorageError;
 use std::{
     collections::BTreeMap,
@@ -26,20 +27,20 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// Pause before each request: peers allow 50 a second.
+/// The delay before each request. Peers allow 50 requests per second.
 const REQUEST_PAUSE: Duration = Duration::from_millis(25);
-/// A peer that failed is not asked for so long, and twice as long after each further failure.
+/// The initial backoff after a peer fails. It doubles with each further failure.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// How often that time is doubled at most.
+/// The maximum number of times that the backoff doubles.
 const DOUBLINGS_MAX: u32 = 6;
-/// Time for each slice of a segment after its first, on average.
+/// The average time allowed for each slice of a segment after the first.
 const SLICE_TIME_MAX: Duration = Duration::from_secs(2);
-/// Time between two looks for a peer.
-const LOOK_PERIOD: Duration = Duration::from_millis(250);
-/// Time between two warnings that no peer helps.
-const REMINDER: Duration = Duration::from_secs(60);
+/// The interval between checks for a usable peer.
+const PEER_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval between warnings that no peer serves the blocks.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Fetches old blocks with their receipts and certificates.
+/// A task that downloads old blocks with their receipts and certificates.
 #[derive(Clone)]
 pub struct Backfill {
     ledger: Ledger,
@@ -47,42 +48,43 @@ pub struct Backfill {
     oldest: u64,
 }
 
-/// How a peer has served so far.
+/// The latency and failure statistics of a peer.
 #[derive(Default, Clone, Copy)]
-struct Source {
+struct PeerStats {
     waited: Duration,
-    /// In a row.
+    /// The number of consecutive failures.
     failures: u32,
     retry_at: Option<Instant>,
 }
 
-/// Why a segment was not added.
-enum Failure {
-    /// The peer may be honest.
+/// The reason why a segment was not stored.
+enum SegmentError {
+    /// The request failed, but the peer may be honest.
     Unusable(String),
     Forged(String),
-    Own(NodeError),
+    Local(NodeError),
 }
 
-impl From<StorageError> for Failure {
+impl From<StorageError> for SegmentError {
     fn from(error: StorageError) -> Self {
-        Self::Own(error.into())
+        Self::Local(error.into())
     }
 }
 
 impl Backfill {
-    /// Back to block `oldest`.
+    /// Creates a backfill that goes back to block `oldest`.
     pub fn new(ledger: Ledger, network: NetworkHandle, oldest: u64) -> Self {
         Self { ledger, network, oldest: oldest.max(1) }
     }
 
-    /// Runs until the blocks are there or the shutdown begins. A failure is logged: the node works without old blocks.
+    /// Runs until all blocks are stored or the node shuts down. Errors are only logged, because the node works without
+    /// old blocks.
     pub async fn run(self, shutdown: Shutdown) {
         tokio::select! {
             biased;
-            () = shutdown.begun() => {}
-            ended = self.fill() => if let Err(error) = ended {
-                tracing::error!(%error, "the backfill has stopped");
+            () = shutdown.triggered() => {}
+            result = self.fill() => if let Err(error) = result {
+                tracing::error!(%error, "backfill failed");
             }
         }
     }
@@ -92,16 +94,17 @@ impl Backfill {
         if storage.first_block() <= oldest {
             return Ok(());
         }
-        // Peers are told one block from which on all have certificates.
+        // The node advertises a single block from which all blocks have certificates, so there must be no gap.
         if storage.certificate(storage.first_block())?.is_none() {
-            let reason = "the oldest blocks here were imported without certificates: start with an empty database";
+            let reason =
+                "the oldest stored blocks were imported without certificates: start with an empty data directory";
             return Err(NodeError::Setting { setting: "backfill", reason: reason.into() });
         }
-        let mut sources = BTreeMap::new();
+        let mut stats = BTreeMap::new();
         let mut logged = Instant::now();
         while storage.first_block() > oldest {
-            let is_added = self.step(&mut sources).await?;
-            if logged.elapsed() < if is_added { LOG_PERIOD } else { REMINDER } {
+            let is_added = self.step(&mut stats).await?;
+            if logged.elapsed() < if is_added { LOG_PERIOD } else { WARNING_INTERVAL } {
                 continue;
             }
             logged = Instant::now();
@@ -112,99 +115,103 @@ impl Backfill {
                 tracing::warn!(first, "no peer serves older blocks: add one with `pervade admin add-peer`");
             }
         }
-        tracing::info!(first = oldest, "the backfill is complete");
+        tracing::info!(first = oldest, "backfill complete");
         Ok(())
     }
 
-    /// Asks one peer for the next segment: trusted ones first, and of those the one that was waited for least.
-    async fn step(&self, sources: &mut BTreeMap<PeerId, Source>) -> Result<bool, NodeError> {
+    /// Requests the next segment from one peer, preferring trusted peers and then the one with the lowest total wait
+    /// time. Returns whether a segment was stored.
+    async fn step(&self, stats: &mut BTreeMap<PeerId, PeerStats>) -> Result<bool, NodeError> {
         let number = self.ledger.storage().first_block() - 1;
         let mut peers = self.network.peers().await?;
-        sources.retain(|known, _| peers.iter().any(|peer| peer.peer == *known));
-        // Coming back as a new peer gains nothing.
-        let waited = sources.values().map(|source| source.waited).max().unwrap_or_default();
+        stats.retain(|known, _| peers.iter().any(|peer| peer.peer == *known));
+        // New peers start with the highest wait time, so that reconnecting gives no advantage.
+        let waited = stats.values().map(|peer_stats| peer_stats.waited).max().unwrap_or_default();
         for peer in &peers {
-            sources.entry(peer.peer).or_insert(Source { waited, ..Source::default() });
+            stats.entry(peer.peer).or_insert(PeerStats { waited, ..PeerStats::default() });
         }
-        let source = |peer: &PeerId| sources.get(peer).copied().unwrap_or_default();
+        let peer_stats = |peer: &PeerId| stats.get(peer).copied().unwrap_or_default();
         peers.retain(|peer| {
-            let is_due = source(&peer.peer).retry_at.is_none_or(|time| time <= Instant::now());
+            let is_due = peer_stats(&peer.peer).retry_at.is_none_or(|time| time <= Instant::now());
             is_due && (peer.head.earliest..=peer.head.number).contains(&number)
         });
-        let best = peers.iter().min_by_key(|peer| (!peer.protected, source(&peer.peer).waited));
+        let best = peers.iter().min_by_key(|peer| (!peer.protected, peer_stats(&peer.peer).waited));
         let Some(peer) = best.map(|peer| peer.peer) else {
-            sleep(LOOK_PERIOD).await;
+            sleep(PEER_POLL_INTERVAL).await;
             return Ok(false);
         };
-        let (source, asked) = (sources.entry(peer).or_default(), Instant::now());
-        let taken = self.take(peer, number).await;
-        source.waited += asked.elapsed();
-        match taken {
+        let (peer_stats, requested_at) = (stats.entry(peer).or_default(), Instant::now());
+        let downloaded = self.download_segment(peer, number).await;
+        peer_stats.waited += requested_at.elapsed();
+        match downloaded {
             Ok(()) => {
-                source.failures = 0;
+                peer_stats.failures = 0;
                 return Ok(true);
             }
-            Err(Failure::Own(error)) => return Err(error),
-            Err(Failure::Unusable(reason)) => tracing::debug!(%peer, reason, "a peer gives no old blocks"),
-            Err(Failure::Forged(reason)) => {
-                tracing::warn!(%peer, reason, "a peer sent forged blocks and is banned");
-                self.network.report(peer, Offence::Forgery);
+            Err(SegmentError::Local(error)) => return Err(error),
+            Err(SegmentError::Unusable(reason)) => tracing::debug!(%peer, reason, "backfill request failed"),
+            Err(SegmentError::Forged(reason)) => {
+                tracing::warn!(%peer, reason, "peer sent forged blocks; banning it");
+                self.network.report(peer, Offense::Forgery);
             }
         }
-        source.retry_at = Some(Instant::now() + RETRY_AFTER * (1 << source.failures));
-        source.failures = (source.failures + 1).min(DOUBLINGS_MAX);
+        peer_stats.retry_at = Some(Instant::now() + RETRY_AFTER * (1 << peer_stats.failures));
+        peer_stats.failures = (peer_stats.failures + 1).min(DOUBLINGS_MAX);
         Ok(false)
     }
 
-    /// Fetches and stores a segment, then rests as long as it has worked: new blocks come first.
-    async fn take(&self, peer: PeerId, number: u64) -> Result<(), Failure> {
+    /// Downloads and stores a segment. It then sleeps for as long as storing took, so that new blocks take priority.
+    async fn download_segment(&self, peer: PeerId, number: u64) -> Result<(), SegmentError> {
         let segment = self.fetch(peer, number).await?;
-        let (backfill, begun) = (self.clone(), Instant::now());
+        let (backfill, started) = (self.clone(), Instant::now());
         let added = tokio::task::spawn_blocking(move || backfill.add(&segment)).await;
-        sleep(begun.elapsed()).await;
-        added.map_err(|error| Failure::Own(NodeError::Stopped { part: "the backfill", reason: error.to_string() }))?
+        sleep(started.elapsed()).await;
+        added.map_err(|error| {
+            SegmentError::Local(NodeError::Stopped { part: "the backfill", reason: error.to_string() })
+        })?
     }
 
-    async fn fetch(&self, peer: PeerId, number: u64) -> Result<Vec<u8>, Failure> {
+    async fn fetch(&self, peer: PeerId, number: u64) -> Result<Vec<u8>, SegmentError> {
         let (mut segment, mut deadline) = (Vec::new(), None);
         loop {
             sleep(REQUEST_PAUSE).await;
             let request = SnapshotRequest::Segment { number, from: segment.len() as u64 }.encoded();
             let slice = self.network.request(peer, Protocol::Snapshot, request.into()).await;
-            let slice = slice.map_err(|error| Failure::Unusable(error.to_string()))?;
+            let slice = slice.map_err(|error| SegmentError::Unusable(error.to_string()))?;
             segment.extend_from_slice(&slice);
             match segment::length(&segment) {
                 Some(length) if segment.len() == length => return Ok(segment),
                 Some(length) if segment.len() < length && slice.len() == SLICE_BYTES => {}
-                // It may have pruned a block between two slices.
-                _ => return Err(Failure::Unusable("a segment does not have the length that it names".into())),
+                // The peer may have pruned a block between two slices.
+                _ => return Err(SegmentError::Unusable("segment does not match its declared length".into())),
             }
             let deadline = deadline.get_or_insert_with(Instant::now);
             *deadline += SLICE_TIME_MAX;
             if *deadline < Instant::now() {
-                return Err(Failure::Unusable("it sends too slowly".into()));
+                return Err(SegmentError::Unusable("peer is too slow".into()));
             }
         }
     }
 
-    fn add(&self, segment: &[u8]) -> Result<(), Failure> {
+    fn add(&self, segment: &[u8]) -> Result<(), SegmentError> {
         let (spec, storage) = (self.ledger.spec(), self.ledger.storage());
         let number = storage.first_block();
         let hash = storage.header(number)?.ok_or(StorageError::UnknownBlock { number })?.parent_hash;
-        let mut blocks = segment::verify(spec, segment, hash, self.oldest).map_err(Failure::Forged)?;
+        let mut blocks = segment::verify(spec, segment, hash, self.oldest).map_err(SegmentError::Forged)?;
         let mut certificates = Certificates::new(spec.clone(), storage.clone());
-        // The state has every set. A snapshot's list of changes can lack one that a later one undid: it is completed here.
+        // The state contains every validator set. A snapshot's list of changes may omit changes that cancel out, so
+        // they are restored here.
         let state = storage.latest_view();
         for (executed, certificate) in &mut blocks {
             let number = executed.block.number();
-            let deciders = validator_set(spec, &state, number)?;
-            let set_hash = validator_set_hash(&deciders);
+            let validators = validator_set(spec, &state, number)?;
+            let set_hash = validator_set_hash(&validators);
             if executed.block.header().extra_data[..] != set_hash[..] {
                 executed.next_validators = Some(encode_validator_set(&validator_set(spec, &state, number + 1)?).into());
             }
-            match certificates.check_by(number, executed.block.hash, certificate, &set_hash[..], |_| Ok(deciders)) {
-                Err(error @ NodeError::Unproved { .. }) => return Err(Failure::Forged(error.to_string())),
-                checked => checked.map_err(Failure::Own)?,
+            match certificates.check_by(number, executed.block.hash, certificate, &set_hash[..], |_| Ok(validators)) {
+                Err(error @ NodeError::Unverified { .. }) => return Err(SegmentError::Forged(error.to_string())),
+                checked => checked.map_err(SegmentError::Local)?,
             }
         }
         Ok(storage.backfill(&blocks)?)

@@ -1,4 +1,4 @@
-//! Writing a snapshot of a data directory.
+//! Exports a snapshot of a data directory.
 use super::{
     ContentRecord, NextRecord, Progress, RecordKind, SnapshotSummary, SnapshotWriter,
     proof::{certificate, collect},
@@ -8,11 +8,12 @@ use pervade_chainspec::ChainSpec;
 use pervade_storage::{StateItem, Storage, StorageError};
 use std::io::Write;
 
-/// Writes the oldest state that is kept, and all blocks since. Blocks may be added meanwhile. `name` names the file in errors;
-/// `output` is given back.
+/// Writes the oldest retained state and all later blocks to `output`, and returns the writer. The node may add blocks
+/// concurrently. `name` identifies the file in errors.
 ///
 /// # Errors
-/// A block has no certificate; the state is damaged or leaves the history window meanwhile; `output` fails.
+/// Returns an error if a block has no certificate, the state is corrupt or is pruned during the export, or writing
+/// fails.
 pub fn export<W: Write>(
     spec: &ChainSpec,
     storage: &Storage,
@@ -20,46 +21,47 @@ pub fn export<W: Write>(
     name: &str,
 ) -> Result<(SnapshotSummary, W), NodeError> {
     let last = storage.head().number();
-    // The genesis needs no snapshot, and has no certificate. States of the newest blocks may not be written yet.
+    // The genesis block needs no snapshot and has no certificate. The state of the latest blocks may not be written
+    // yet.
     let number = storage.first_state().max(1).min(storage.written_state()?);
     let (mut summary, mut writer) = export_state(spec, storage, number, output, name, &mut || Ok(()))?;
-    let mut progress = Progress::begin("exporting");
+    let mut progress = Progress::new("exporting");
     for number in number.saturating_add(1)..=last {
         let block = storage.block(number)?.ok_or(StorageError::UnknownBlock { number })?;
         let next = NextRecord { certificate: certificate(storage, number)?, block: block.block.clone() };
         writer.put(RecordKind::Next, &alloy_rlp::encode(&next))?;
         (summary.head, summary.head_hash) = (number, block.hash);
-        progress.is_at(&summary);
+        progress.report(&summary);
     }
     Ok((summary, writer.finish()?))
 }
 
-/// Writes the state after block `number` with its proof; the file has no end yet. `between` is called now and then, and may take
-/// its time.
+/// Writes the state after block `number` with its proof, but without the end record. `throttle` is called periodically
+/// and may block.
 ///
 /// # Errors
-/// As [`export`], and what `between` says.
+/// Returns the errors of [`export`] and of `throttle`.
 pub(super) fn export_state<W: Write>(
     spec: &ChainSpec,
     storage: &Storage,
     number: u64,
     output: W,
     name: &str,
-    between: &mut dyn FnMut() -> Result<(), NodeError>,
+    throttle: &mut dyn FnMut() -> Result<(), NodeError>,
 ) -> Result<(SnapshotSummary, SnapshotWriter<W>), NodeError> {
     let (block, changes) = collect(spec, storage, number)?;
-    let mut summary = SnapshotSummary::begin(number, block.block.header.hash_slow());
-    let mut progress = Progress::begin("exporting");
-    let mut writer = SnapshotWriter::begin(output, name, &spec.genesis_hash(), number)?;
+    let mut summary = SnapshotSummary::new(number, block.block.header.hash_slow());
+    let mut progress = Progress::new("exporting");
+    let mut writer = SnapshotWriter::new(output, name, &spec.genesis_hash(), number)?;
     for change in changes {
         writer.put(RecordKind::Change, &alloy_rlp::encode(&change))?;
     }
     writer.put(RecordKind::Block, &alloy_rlp::encode(&block))?;
-    storage.export_state(number, between, &mut |item| {
+    storage.export_state(number, throttle, &mut |item| {
         if let StateItem::Part(part) = &item {
             summary.count(part);
         }
-        progress.is_at(&summary);
+        progress.report(&summary);
         let (kind, content) = encode(&item);
         writer.put(kind, &content)
     })?;

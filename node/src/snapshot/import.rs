@@ -1,4 +1,4 @@
-//! Beginning a data directory with a snapshot.
+//! Initializes a data directory from a snapshot.
 use super::{
     ContentRecord, NextRecord, Progress, RecordKind, SnapshotReader, SnapshotSummary,
     proof::{BlockRecord, ChangeRecord, HeadWalk},
@@ -14,36 +14,36 @@ use alloy_rlp::Decodable;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::{Secp256k1Verifier, Verifier};
 use pervade_storage::{
-    KeptContent, Restore, SnapshotHead, StateItem, StatePart, Storage, StorageError, StorageOptions,
+    ReferencedContent, Restore, SnapshotHead, StateItem, StatePart, Storage, StorageError, StorageOptions,
 };
 use std::{io::Read, path::Path, sync::Arc};
 
-/// Where a snapshot is put.
+/// The data directory that a snapshot is imported into.
 #[derive(Debug, Clone, Copy)]
 pub struct Destination<'a> {
-    /// The data directory: empty, or with what an earlier import of the same snapshot has left.
+    /// The data directory. It must be empty or contain a partial import of the same snapshot.
     pub datadir: &'a DataDir,
-    /// The genesis file; `None`: the one that the directory remembers.
+    /// The genesis file, or `None` to use the one stored in the directory.
     pub chain: Option<&'a Path>,
-    /// How its database is kept.
+    /// The database options.
     pub options: &'a StorageOptions,
 }
 
-/// What an import writes to: a [`Destination`], or the disk of a simulated node.
+/// The target of an import: a [`Destination`], or the disk of a simulated node.
 pub trait ImportTarget {
-    /// Begins or resumes the state after a block.
+    /// Starts or resumes restoring the state after the given block.
     ///
     /// # Errors
-    /// As [`Restore::open`].
+    /// Returns the errors of [`Restore::open`].
     fn restore(&self, block_hash: B256, state_root: B256) -> Result<Restore, NodeError>;
 
-    /// Opens the chain, once its state is whole.
+    /// Opens the chain after its state is fully restored.
     ///
     /// # Errors
-    /// As [`Storage::open`].
+    /// Returns the errors of [`Storage::open`].
     fn open(&self) -> Result<(Arc<ChainSpec>, Storage), NodeError>;
 
-    /// Checks the signatures of certificates.
+    /// Returns the verifier for certificate signatures.
     fn verifier(&self) -> Arc<dyn Verifier>;
 }
 
@@ -61,35 +61,38 @@ impl ImportTarget for Destination<'_> {
     }
 }
 
-/// Whether a directory can have begun with a block: `first` is its first whole block, `found` the hash that it has for this one. With
-/// `--history.chain`, the blocks that came after it have let it go.
-fn may_have_begun((number, hash): (u64, B256), first: u64, found: Option<B256>) -> bool {
+/// Returns whether a directory may have been initialized from the snapshot of block `number` with `hash`.
+///
+/// `first` is the directory's first complete block, and `found` is its hash for block `number`. With `--history.chain`,
+/// that block may have been pruned since.
+fn may_have_started_from(number: u64, hash: B256, first: u64, found: Option<B256>) -> bool {
     match found {
         Some(found) => found == hash && first >= number,
         None => first > number,
     }
 }
 
-/// Fills an empty data directory from a snapshot, or goes on with the same one. `None`: the shutdown began before the end.
+/// Imports a snapshot into an empty data directory, or resumes an interrupted import of the same snapshot. Returns
+/// `None` if the shutdown interrupts it.
 ///
 /// # Errors
-/// The snapshot is of another chain, damaged, cut, or not proved, with the record at fault; the directory is not empty, or
-/// cannot be written.
+/// Returns an error if the snapshot belongs to another chain, is corrupt or truncated, or fails verification. Also
+/// fails if the directory is not empty or cannot be written.
 pub fn import(
     spec: &ChainSpec,
     destination: impl ImportTarget,
     mut reader: SnapshotReader<impl Read>,
     shutdown: &Shutdown,
 ) -> Result<Option<SnapshotSummary>, NodeError> {
-    let head = walk_to_head(HeadWalk::begin(spec)?.with_verifier(destination.verifier()), &mut reader)?;
+    let head = walk_to_head(HeadWalk::new(spec)?.with_verifier(destination.verifier()), &mut reader)?;
     let block = &head.block.block;
-    let mut summary = SnapshotSummary::begin(block.number(), block.hash);
-    let mut progress = Progress::begin("importing");
-    let (restore, begun) = match destination.restore(block.hash, block.header().state_root) {
+    let mut summary = SnapshotSummary::new(block.number(), block.hash);
+    let mut progress = Progress::new("importing");
+    let (restore, existing) = match destination.restore(block.hash, block.header().state_root) {
         Err(not_empty @ NodeError::Storage(StorageError::NotEmpty { .. })) => {
             let (spec, storage) = destination.open()?;
             let found = storage.block_hash(block.number())?;
-            if !may_have_begun((block.number(), block.hash), storage.first_block(), found) {
+            if !may_have_started_from(block.number(), block.hash, storage.first_block(), found) {
                 return Err(not_empty);
             }
             (None, Some((spec, storage)))
@@ -98,40 +101,40 @@ pub fn import(
     };
 
     let mut record = reader.read()?;
-    while record.0.is_of_state() {
-        if shutdown.has_begun() {
+    while record.0.is_state() {
+        if shutdown.is_triggered() {
             return Ok(None);
         }
-        let item = decode(&record).map_err(|error| reader.refuse(error))?;
+        let item = decode(&record).map_err(|error| reader.storage_error(error))?;
         if let Some(restore) = &restore {
-            put(restore, &item).map_err(|error| reader.refuse(error))?;
+            put(restore, &item).map_err(|error| reader.storage_error(error))?;
         }
         if let StateItem::Part(part) = &item {
             summary.count(part);
         }
-        progress.is_at(&summary);
+        progress.report(&summary);
         record = reader.read()?;
     }
     if let Some(restore) = restore {
-        restore.finish(spec, &head).map_err(|error| reader.refuse(error))?;
+        restore.finish(spec, &head).map_err(|error| reader.storage_error(error))?;
     }
-    // As a node opens it, which also remembers the genesis file.
-    let (spec, storage) = begun.map_or_else(|| destination.open(), Ok)?;
+    // Open the directory as a node would, which also stores the genesis file.
+    let (spec, storage) = existing.map_or_else(|| destination.open(), Ok)?;
     let ledger = Ledger::open(spec, storage)?;
     let added = add_blocks(&ledger, destination.verifier(), record, &mut reader, shutdown, |block_number, hash| {
         (summary.head, summary.head_hash) = (block_number, hash);
-        progress.is_at(&summary);
+        progress.report(&summary);
     });
-    // Whatever ended it, the blocks that were added stay.
+    // Keep the imported blocks even if the import failed or was interrupted.
     let synced = ledger.sync();
-    let is_whole = added?;
+    let is_complete = added?;
     synced?;
-    Ok(is_whole.then_some(summary))
+    Ok(is_complete.then_some(summary))
 }
 
-/// The block that the validators decided, followed from the genesis.
+/// Reads the snapshot's block and verifies it by following the validator set changes from genesis.
 pub(super) fn read_head(spec: &ChainSpec, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {
-    walk_to_head(HeadWalk::begin(spec)?, reader)
+    walk_to_head(HeadWalk::new(spec)?, reader)
 }
 
 fn walk_to_head(mut walk: HeadWalk<'_>, reader: &mut SnapshotReader<impl Read>) -> Result<SnapshotHead, NodeError> {
@@ -142,29 +145,29 @@ fn walk_to_head(mut walk: HeadWalk<'_>, reader: &mut SnapshotReader<impl Read>) 
             RecordKind::Block => {
                 let head = walk.finish(reader.decode::<BlockRecord>(&content)?)?;
                 if head.block.block.number() != reader.file.number {
-                    return Err(reader.malformed("it is another block than the header of the file names"));
+                    return Err(reader.malformed("the block number does not match the file header"));
                 }
                 return Ok(head);
             }
-            _ => return Err(reader.malformed("the block of the snapshot is missing")),
+            _ => return Err(reader.malformed("the snapshot's block is missing")),
         }
     }
 }
 
-/// Reads a record of the state; nothing is proved yet.
+/// Decodes a state record without verifying it.
 pub(super) fn decode((kind, content): &(RecordKind, Vec<u8>)) -> Result<StateItem, StorageError> {
-    let malformed = |error: alloy_rlp::Error| StorageError::Unproved { reason: format!("RLP: {error}") };
+    let malformed = |error: alloy_rlp::Error| StorageError::InvalidSnapshot { reason: format!("RLP: {error}") };
     match kind {
         RecordKind::Part => Ok(StateItem::Part(StatePart::decode(content)?)),
         RecordKind::Code => Ok(StateItem::Code(Vec::decode(&mut &content[..]).map_err(malformed)?)),
         _ => {
             let records = Vec::<ContentRecord>::decode(&mut &content[..]).map_err(malformed)?;
-            Ok(StateItem::Content(records.into_iter().map(KeptContent::from).collect()))
+            Ok(StateItem::Content(records.into_iter().map(ReferencedContent::from).collect()))
         }
     }
 }
 
-/// Adds what a record has; answers whether something of it was missing.
+/// Stores a state item. Returns whether any of it was missing before.
 pub(super) fn put(restore: &Restore, item: &StateItem) -> Result<bool, StorageError> {
     match item {
         StateItem::Part(part) => restore.put(part),
@@ -173,29 +176,30 @@ pub(super) fn put(restore: &Restore, item: &StateItem) -> Result<bool, StorageEr
     }
 }
 
-/// Executes the blocks after the state that are not there yet, from `record` on. `false`: the shutdown began.
+/// Executes the blocks that follow the state, starting at `record` and skipping those already stored. Returns `false`
+/// if the shutdown interrupts it.
 fn add_blocks(
     ledger: &Ledger,
     verifier: Arc<dyn Verifier>,
     mut record: (RecordKind, Vec<u8>),
     reader: &mut SnapshotReader<impl Read>,
     shutdown: &Shutdown,
-    mut each: impl FnMut(u64, B256),
+    mut on_block: impl FnMut(u64, B256),
 ) -> Result<bool, NodeError> {
     let mut importer = Importer::new(ledger.clone(), Trust::Validators).with_verifier(verifier);
     loop {
         match record.0 {
             RecordKind::End => return Ok(true),
-            _ if shutdown.has_begun() => return Ok(false),
+            _ if shutdown.is_triggered() => return Ok(false),
             RecordKind::Next => {}
-            _ => return Err(reader.malformed("it does not belong behind the state")),
+            _ => return Err(reader.malformed("unexpected record after the state")),
         }
         let NextRecord { certificate, block } = reader.decode(&record.1)?;
         let block = Arc::new(Ledger::recover(block, &|_| None)?);
         if block.number() > ledger.head().number() {
-            importer.take(block.clone(), Some(&certificate))?;
+            importer.import(block.clone(), Some(&certificate))?;
         }
-        each(block.number(), block.hash);
+        on_block(block.number(), block.hash);
         record = reader.read()?;
     }
 }
@@ -205,15 +209,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_import_goes_on_in_a_directory_that_has_let_its_first_block_go() {
+    fn resumes_after_snapshot_block_was_pruned() {
         let (hash, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
-        let is_taken = |first, found| may_have_begun((300, hash), first, found);
-        assert!(is_taken(300, Some(hash)));
-        assert!(is_taken(301, Some(hash)), "its header stays if it changed the validators");
-        assert!(is_taken(301, None));
-        assert!(!is_taken(300, Some(other)), "another chain");
-        assert!(!is_taken(299, Some(hash)), "it began with another block");
-        assert!(!is_taken(0, Some(hash)), "it began with the genesis");
-        assert!(!is_taken(0, None), "it has not come so far");
+        let is_accepted = |first, found| may_have_started_from(300, hash, first, found);
+        assert!(is_accepted(300, Some(hash)));
+        assert!(is_accepted(301, Some(hash)), "a header that changed the validator set is not pruned");
+        assert!(is_accepted(301, None));
+        assert!(!is_accepted(300, Some(other)), "another chain");
+        assert!(!is_accepted(299, Some(hash)), "started from another snapshot");
+        assert!(!is_accepted(0, Some(hash)), "started from genesis");
+        assert!(!is_accepted(0, None), "has not reached the block");
     }
 }

@@ -1,33 +1,35 @@
-//! What nodes ask each other about snapshots.
+//! The peer-to-peer messages of the snapshot protocol.
 //!
 //! ```text
-//! request   1 byte     0: what is offered;  1: bytes of the head;  2: bytes of the table;  3: a piece;  4: bytes of a segment
-//!           be8        not with 0: number of the snapshot's block, or of the segment's newest
-//!           be8        not with 0: first byte, or number of the piece
+//! request   1 byte      0: offers   1: head bytes   2: table bytes   3: a piece   4: segment bytes
+//!           be8         (not for 0) number of the snapshot's block, or of the segment's newest block
+//!           be8         (not for 0) byte offset, or piece index
 //!
-//! answer    to 0       1 byte, 1: another snapshot is being made; then for each that there is, 4 at most:
-//!                      be8 number of its block, hash of that 32, be4 number of pieces, keccak-256 of the table 32
-//!           to 1, 2, 4 bytes from there on: 1 MiB, or fewer at the end
-//!           to 3       the piece
+//! response  to 0        1 byte: 1 if a snapshot is being created. Then, for each of at most 4 snapshots:
+//!                       be8 block number, 32 block hash, be4 piece count, 32 Keccak-256 of the table
+//!           to 1, 2, 4  the bytes from the offset: 1 MiB, or fewer at the end
+//!           to 3        the piece
 //! ```
-//! The head is what the file of a snapshot begins with: it proves the block, and differs from node to node, as certificates do.
-//! The state follows in pieces, each of whole records, the same on all nodes. The table has the keccak-256 of each piece.
+//!
+//! The *head* is the start of a snapshot file. It proves the block and, like certificates, differs between nodes. The
+//! state follows in *pieces*, which consist of whole records and are identical on all nodes. The *table* lists the
+//! Keccak-256 hash of each piece.
 use crate::NodeError;
 use alloy_primitives::B256;
 use pervade_p2p::limits;
 
-/// Bytes of an answer to a request for bytes.
+/// The maximum size of a response to a request for bytes.
 pub(super) const SLICE_BYTES: usize = 1 << 20;
-/// Pieces of a snapshot: a terabyte, whose table has 32 MiB.
+/// The maximum number of pieces in a snapshot. That is one terabyte, with a table of 32 MiB.
 pub(super) const PIECES_MAX: u32 = 1 << 20;
-/// Snapshots in an answer.
+/// The maximum number of offers in a response.
 const OFFERS_MAX: usize = 4;
-/// Bytes of one among them.
+/// The encoded size of one offer.
 const OFFER_BYTES: usize = 76;
 
 const _: () = assert!(SLICE_BYTES <= limits::SNAPSHOT_RESPONSE_BYTES_MAX);
 
-/// What is asked.
+/// A request of the snapshot protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SnapshotRequest {
     Offers,
@@ -39,58 +41,58 @@ pub(super) enum SnapshotRequest {
 
 impl SnapshotRequest {
     pub(super) fn encoded(self) -> Vec<u8> {
-        let (kind, number, place) = match self {
+        let (kind, number, position) = match self {
             Self::Offers => return vec![0],
             Self::Head { number, from } => (1, number, from),
             Self::Table { number, from } => (2, number, from),
             Self::Piece { number, index } => (3, number, index),
             Self::Segment { number, from } => (4, number, from),
         };
-        [&[kind][..], &number.to_be_bytes(), &place.to_be_bytes()].concat()
+        [&[kind][..], &number.to_be_bytes(), &position.to_be_bytes()].concat()
     }
 
-    /// `None`: it is no request.
+    /// Decodes a request, or returns `None` if it is malformed.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
         if let (0, []) = (*kind, rest) {
             return Some(Self::Offers);
         }
-        let (number, place) = rest.split_first_chunk::<8>()?;
-        let (number, place) = (u64::from_be_bytes(*number), u64::from_be_bytes(place.try_into().ok()?));
+        let (number, position) = rest.split_first_chunk::<8>()?;
+        let (number, position) = (u64::from_be_bytes(*number), u64::from_be_bytes(position.try_into().ok()?));
         match kind {
-            1 => Some(Self::Head { number, from: place }),
-            2 => Some(Self::Table { number, from: place }),
-            3 => Some(Self::Piece { number, index: place }),
-            4 => Some(Self::Segment { number, from: place }),
+            1 => Some(Self::Head { number, from: position }),
+            2 => Some(Self::Table { number, from: position }),
+            3 => Some(Self::Piece { number, index: position }),
+            4 => Some(Self::Segment { number, from: position }),
             _ => None,
         }
     }
 }
 
-/// A snapshot that a node offers. A claim, until its head is proved and its pieces are.
+/// A snapshot that a peer offers. It is untrusted until its head and pieces are verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SnapshotOffer {
-    /// The block whose state it has.
+    /// The number of the snapshot's block.
     pub(super) number: u64,
-    /// Its hash.
+    /// The hash of the snapshot's block.
     pub(super) block_hash: B256,
-    /// Number of its pieces.
+    /// The number of pieces.
     pub(super) pieces: u32,
-    /// Keccak-256 of their hashes.
+    /// The Keccak-256 hash of the concatenated piece hashes.
     pub(super) table_hash: B256,
 }
 
-/// All that a node offers.
+/// All snapshots that a node offers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct SnapshotOffers {
-    /// Another one is being made.
-    pub(super) is_making: bool,
+    /// Whether the node is creating another snapshot.
+    pub(super) is_creating: bool,
     pub(super) offers: Vec<SnapshotOffer>,
 }
 
 impl SnapshotOffers {
     pub(super) fn encoded(&self) -> Vec<u8> {
-        let mut bytes = vec![u8::from(self.is_making)];
+        let mut bytes = vec![u8::from(self.is_creating)];
         for offer in self.offers.iter().take(OFFERS_MAX) {
             bytes.extend_from_slice(&offer.number.to_be_bytes());
             bytes.extend_from_slice(offer.block_hash.as_slice());
@@ -100,13 +102,17 @@ impl SnapshotOffers {
         bytes
     }
 
+    /// Decodes a response to an offers request.
+    ///
     /// # Errors
-    /// It is no answer of a node that means well.
+    /// Returns an error if the response is malformed.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, NodeError> {
-        let wrong = |reason: &str| NodeError::Chain { reason: format!("an answer about snapshots {reason}") };
-        let Some((is_making @ (0 | 1), rest)) = bytes.split_first() else { return Err(wrong("has no beginning")) };
+        let invalid = |reason: &str| NodeError::Chain { reason: format!("snapshot offer {reason}") };
+        let Some((is_creating @ (0 | 1), rest)) = bytes.split_first() else {
+            return Err(invalid("has an invalid status byte"));
+        };
         if !rest.len().is_multiple_of(OFFER_BYTES) || rest.len() / OFFER_BYTES > OFFERS_MAX {
-            return Err(wrong("is cut, or too long"));
+            return Err(invalid("is truncated or too long"));
         }
         let offer = |bytes: &[u8]| {
             let (number, bytes) = bytes.split_first_chunk::<8>()?;
@@ -118,7 +124,10 @@ impl SnapshotOffers {
             is_possible.then_some(SnapshotOffer { number, block_hash, pieces, table_hash })
         };
         let offers: Option<_> = rest.chunks_exact(OFFER_BYTES).map(offer).collect();
-        Ok(Self { is_making: *is_making == 1, offers: offers.ok_or_else(|| wrong("offers what cannot be"))? })
+        Ok(Self {
+            is_creating: *is_creating == 1,
+            offers: offers.ok_or_else(|| invalid("has an invalid block number or piece count"))?,
+        })
     }
 }
 
@@ -132,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_have_their_golden_bytes() {
+    fn requests_match_golden_bytes() {
         for (request, golden) in [
             (SnapshotRequest::Offers, "00"),
             (SnapshotRequest::Head { number: 1, from: 2 }, "0100000000000000010000000000000002"),
@@ -150,19 +159,19 @@ mod tests {
     }
 
     #[test]
-    fn offers_have_their_golden_bytes_and_a_limit() {
-        let offers = SnapshotOffers { is_making: true, offers: vec![offer()] };
+    fn offers_match_golden_bytes_and_are_limited() {
+        let offers = SnapshotOffers { is_creating: true, offers: vec![offer()] };
         let golden = format!("010000000000000102{}00000003{}", "bb".repeat(32), "cc".repeat(32));
         assert_eq!(hex::encode(offers.encoded()), golden);
         assert_eq!(SnapshotOffers::decode(&offers.encoded()).unwrap(), offers);
         assert!(SnapshotOffers::decode(&offers.encoded()[..50]).is_err());
 
-        let most = SnapshotOffers { is_making: false, offers: vec![offer(); OFFERS_MAX] };
-        assert_eq!(SnapshotOffers::decode(&most.encoded()).unwrap(), most);
-        let one_more = [most.encoded(), offers.encoded()[1..].to_vec()].concat();
+        let at_limit = SnapshotOffers { is_creating: false, offers: vec![offer(); OFFERS_MAX] };
+        assert_eq!(SnapshotOffers::decode(&at_limit.encoded()).unwrap(), at_limit);
+        let one_more = [at_limit.encoded(), offers.encoded()[1..].to_vec()].concat();
         assert!(SnapshotOffers::decode(&one_more).is_err());
         for pieces in [0, PIECES_MAX + 1] {
-            let offers = SnapshotOffers { is_making: false, offers: vec![SnapshotOffer { pieces, ..offer() }] };
+            let offers = SnapshotOffers { is_creating: false, offers: vec![SnapshotOffer { pieces, ..offer() }] };
             assert!(SnapshotOffers::decode(&offers.encoded()).is_err(), "{pieces} pieces");
         }
     }

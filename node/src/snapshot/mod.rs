@@ -1,23 +1,26 @@
-//! Snapshots: the state after a block with its proof, and the blocks since, to begin an empty data directory with: as a file, or from
-//! peers.
+//! Snapshots: a verifiable copy of the state after a block, plus the later blocks. A snapshot initializes an empty data
+//! directory, from a file or from peers.
 //!
 //! ```text
-//!  data directory ──export──► file: header │ changes of the validators │ block N │ state in parts, code, long values │ blocks to the head │ end
-//!                                               │                         │          │                                     │
-//!  genesis file ──trusted──► LightState ────────┴──certificate────────────┘          │                                     │
-//!                                               state root of block N ───────────────┘ each part proves itself             │
-//!                                                        │                                                                 │
-//!                                                        ▼                                                                 │
-//!                                               empty data directory, whose first block is N ◄──executed, as imports are───┘
+//!  data directory ──export──► file: header │ validator set changes │ block N │ state parts, code, blobs │ later blocks │ end
+//!                                               │                      │          │                           │
+//!  genesis file ──trusted──► LightState ────────┴──certificate─────────┘          │                           │
+//!                                               state root of block N ────────────┘ verifies each part        │
+//!                                                        │                                                    │
+//!                                                        ▼                                                    │
+//!                                               new data directory, starting at block N ◄──executed───────────┘
 //! ```
+//!
 //! ```text
-//!  between nodes:   SnapshotStore: the same file without the blocks, cut into pieces ──► peers ──► SnapshotJoin: Sources, Restore
+//!  between nodes:   SnapshotStore: the same file without later blocks, in pieces ──► peers ──► SnapshotJoin
 //!                   SnapshotStore: segments of old blocks ──► peers ──► Backfill: the blocks before N, on demand
 //! ```
-//! - Whoever imports trusts his genesis file, and nobody else: who made the file, and where it has been, is of no matter.
-//! - What an import has checked is kept. If it is interrupted it goes on there; a node takes no half of a state for a chain.
-//! - An export never writes what an import would refuse: it checks each part as well.
-//! - History is not copied but made: states, observations and indices since block N follow from its state and the blocks.
+//!
+//! - An import trusts only the genesis file. The origin of the snapshot does not matter.
+//! - An interrupted import keeps the verified data and resumes from there. A node never runs on a partial state.
+//! - An export verifies each part too, so it never writes data that an import would reject.
+//! - History is not copied. The states, observations and indices after block N are derived by executing the later
+//!   blocks.
 mod backfill;
 mod export;
 mod file;
@@ -39,32 +42,32 @@ pub use store::{PIECE_BYTES, SnapshotStore};
 
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
-use pervade_storage::{Block, KeptContent, StatePart};
+use pervade_storage::{Block, ReferencedContent, StatePart};
 use std::{
     fmt,
     time::{Duration, Instant},
 };
 
-/// Time between two log lines.
+/// The interval between progress log lines.
 const LOG_PERIOD: Duration = Duration::from_secs(5);
 
-/// What a snapshot has.
+/// A summary of a snapshot's contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotSummary {
-    /// The block whose state it has.
+    /// The number of the snapshot's block.
     pub number: u64,
-    /// Accounts in that state.
+    /// The number of accounts in the state.
     pub accounts: u64,
-    /// Slots in that state.
+    /// The number of storage slots in the state.
     pub slots: u64,
-    /// Its last block.
+    /// The number of the last block.
     pub head: u64,
-    /// Hash of its last block.
+    /// The hash of the last block.
     pub head_hash: B256,
 }
 
 impl SnapshotSummary {
-    fn begin(number: u64, hash: B256) -> Self {
+    fn new(number: u64, hash: B256) -> Self {
         Self { number, accounts: 0, slots: 0, head: number, head_hash: hash }
     }
 
@@ -82,28 +85,28 @@ impl fmt::Display for SnapshotSummary {
     }
 }
 
-/// Says now and then how far something is.
+/// Logs the progress of an export or import periodically.
 struct Progress {
     logged: Instant,
-    what: &'static str,
+    action: &'static str,
 }
 
 impl Progress {
-    fn begin(what: &'static str) -> Self {
-        Self { logged: Instant::now(), what }
+    fn new(action: &'static str) -> Self {
+        Self { logged: Instant::now(), action }
     }
 
-    fn is_at(&mut self, summary: &SnapshotSummary) {
+    fn report(&mut self, summary: &SnapshotSummary) {
         if self.logged.elapsed() < LOG_PERIOD {
             return;
         }
         self.logged = Instant::now();
         let SnapshotSummary { accounts, slots, head, .. } = summary;
-        tracing::info!(accounts, slots, height = head, "{} a snapshot", self.what);
+        tracing::info!(accounts, slots, height = head, "{} a snapshot", self.action);
     }
 }
 
-/// A long value as the file has it.
+/// The file representation of a blob and the storage slots that reference it.
 #[derive(RlpEncodable, RlpDecodable)]
 struct ContentRecord {
     bytes: Bytes,
@@ -116,21 +119,21 @@ struct SlotRecord {
     slot: U256,
 }
 
-impl From<&KeptContent> for ContentRecord {
-    fn from(content: &KeptContent) -> Self {
+impl From<&ReferencedContent> for ContentRecord {
+    fn from(content: &ReferencedContent) -> Self {
         let slot = |(address, slot): &(Address, U256)| SlotRecord { address: *address, slot: *slot };
         Self { bytes: content.bytes.clone(), slots: content.slots.iter().map(slot).collect() }
     }
 }
 
-impl From<ContentRecord> for KeptContent {
+impl From<ContentRecord> for ReferencedContent {
     fn from(record: ContentRecord) -> Self {
         let slots = record.slots.into_iter().map(|slot| (slot.address, slot.slot)).collect();
         Self { bytes: record.bytes, slots }
     }
 }
 
-/// A block after the one whose state the file has.
+/// A block that follows the snapshot's block, with its certificate.
 #[derive(RlpEncodable, RlpDecodable)]
 struct NextRecord {
     certificate: Bytes,

@@ -1,4 +1,5 @@
-//! What proves that a block is the chain's: the walk along the changes of the validators, and the block itself.
+//! Proves that a snapshot's block belongs to the chain, by following the validator set changes from genesis to that
+//! block.
 use crate::{
     NodeError,
     ledger::{Certificates, Ledger},
@@ -17,31 +18,31 @@ use pervade_light::{
 use pervade_storage::{Block, CertifiedChange, ExecutedBlock, Receipt, SnapshotHead, Storage, StorageError};
 use std::sync::Arc;
 
-/// Blocks before one whose hashes its contracts can ask for (Yellow Paper, BLOCKHASH).
+/// The number of preceding block hashes that contracts can read (Yellow Paper, `BLOCKHASH`).
 const ANCESTORS: u64 = 256;
 
-/// A block after which other validators decide.
+/// A block that changes the validator set.
 #[derive(RlpEncodable, RlpDecodable)]
 pub(super) struct ChangeRecord {
     header: Header,
     certificate: Bytes,
-    /// The encoded set.
+    /// The encoded new validator set.
     next_validators: Bytes,
 }
 
-/// The block whose state a snapshot has.
+/// The snapshot's block.
 #[derive(RlpEncodable, RlpDecodable)]
 pub(super) struct BlockRecord {
     pub(super) block: Block,
     receipts: Vec<ReceiptWithBloom<Receipt>>,
     certificate: Bytes,
-    /// The encoded set that decides the next block, if it is another one; else nothing.
+    /// The encoded validator set for the next block, or empty if the set does not change.
     next_validators: Bytes,
-    /// Headers of the blocks before it, the newest first.
+    /// The headers of the preceding blocks, newest first.
     ancestors: Vec<Header>,
 }
 
-/// What proves block `number` of a directory.
+/// Collects the records that prove block `number`.
 pub(super) fn collect(
     spec: &ChainSpec,
     storage: &Storage,
@@ -49,7 +50,7 @@ pub(super) fn collect(
 ) -> Result<(BlockRecord, Vec<ChangeRecord>), NodeError> {
     check_chain(spec)?;
     if number == 0 {
-        return Err(NodeError::Chain { reason: "it has no blocks yet: there is nothing to take a snapshot of".into() });
+        return Err(NodeError::Chain { reason: "it has no blocks yet, so there is nothing to snapshot".into() });
     }
     let header = |number| storage.header(number)?.ok_or(StorageError::UnknownBlock { number });
     let mut next_validators = Bytes::new();
@@ -75,26 +76,26 @@ pub(super) fn collect(
     Ok((block, changes))
 }
 
-/// The certificate of a block that a snapshot has.
+/// Reads the certificate of a block that goes into a snapshot.
 pub(super) fn certificate(storage: &Storage, number: u64) -> Result<Bytes, NodeError> {
     let reason = || {
         format!(
-            "block {number} has no certificate here, so that nothing proves it: leave older blocks out with a smaller \
-             --history.blocks, or take the snapshot at another node"
+            "block {number} has no certificate on this node: exclude older blocks with a smaller --history.blocks, or \
+             take the snapshot on another node"
         )
     };
     storage.certificate(number)?.ok_or_else(|| NodeError::Chain { reason: reason() })
 }
 
 fn check_chain(spec: &ChainSpec) -> Result<(), NodeError> {
-    if Certificates::are_of_use(spec) {
+    if Certificates::are_meaningful(spec) {
         return Ok(());
     }
-    let reason = "nothing proves its blocks, as nobody has signed them: use `pervade export` and `pervade import`";
+    let reason = "its blocks have no verifiable certificates: use `pervade export` and `pervade import` instead";
     Err(NodeError::Chain { reason: reason.into() })
 }
 
-/// Follows the validators from the genesis file to the block of a snapshot.
+/// Follows the validator sets from genesis to a snapshot's block.
 pub(super) struct HeadWalk<'a> {
     spec: &'a ChainSpec,
     verifier: Arc<dyn Verifier>,
@@ -103,10 +104,10 @@ pub(super) struct HeadWalk<'a> {
 }
 
 impl<'a> HeadWalk<'a> {
-    pub(super) fn begin(spec: &'a ChainSpec) -> Result<Self, NodeError> {
+    pub(super) fn new(spec: &'a ChainSpec) -> Result<Self, NodeError> {
         check_chain(spec)?;
         let members = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
-        let state = LightState::begin(0, spec.genesis_hash(), named(spec.genesis_header()), members)?;
+        let state = LightState::from_trusted(0, spec.genesis_hash(), next_set_hash(spec.genesis_header()), members)?;
         Ok(Self { spec, verifier: Arc::new(Secp256k1Verifier::default()), state, changes: Vec::new() })
     }
 
@@ -114,26 +115,26 @@ impl<'a> HeadWalk<'a> {
         Self { verifier, ..self }
     }
 
-    /// Takes a block after which other validators decide.
+    /// Verifies and applies a validator set change.
     pub(super) fn change(&mut self, record: ChangeRecord) -> Result<(), NodeError> {
         let ChangeRecord { header, certificate, next_validators } = record;
         if !self.advance(&header, &certificate, &next_validators)? {
             let (number, hash) = (self.state.height, self.state.block_hash);
-            let reason = "it is said to change the validators, and does not".into();
-            return Err(NodeError::Unproved { number, hash, reason });
+            let reason = "it is listed as a validator set change but does not change the set".into();
+            return Err(NodeError::Unverified { number, hash, reason });
         }
         self.changes.push(CertifiedChange { header, certificate, next_validators });
         Ok(())
     }
 
-    /// Takes the block of the snapshot: decided, with the body, receipts and ancestors that its header commits to.
+    /// Verifies the snapshot's block: its certificate, and that the body, receipts and ancestors match its header.
     pub(super) fn finish(mut self, record: BlockRecord) -> Result<SnapshotHead, NodeError> {
         let BlockRecord { block, receipts, certificate, next_validators, ancestors } = record;
         let is_change = self.advance(&block.header, &certificate, &next_validators)?;
         let (number, hash) = (self.state.height, self.state.block_hash);
-        if let Some(wrong) = misfit(&block, &receipts, &ancestors, self.spec.genesis_hash()) {
-            let reason = format!("its {wrong} are not those that its header names");
-            return Err(NodeError::Unproved { number, hash, reason });
+        if let Some(field) = find_mismatch(&block, &receipts, &ancestors, self.spec.genesis_hash()) {
+            let reason = format!("its {field} do not match its header");
+            return Err(NodeError::Unverified { number, hash, reason });
         }
         if is_change {
             let (header, certificate) = (block.header.clone(), certificate.clone());
@@ -143,38 +144,38 @@ impl<'a> HeadWalk<'a> {
             block: Arc::new(Ledger::recover(block, &|_| None)?),
             receipts: Arc::new(receipts.into_iter().map(|receipt| receipt.receipt).collect()),
             state: Arc::default(),
-            // Blocks that validators decide have no difficulty.
+            // Blocks decided by validators have no difficulty.
             total_difficulty: self.spec.genesis_header().difficulty,
             next_validators: None,
         };
         Ok(SnapshotHead { block, certificate, ancestors, changes: self.changes })
     }
 
-    /// To a later block. Answers whether others decide what follows it.
+    /// Advances to a later block. Returns whether that block changes the validator set.
     fn advance(&mut self, header: &Header, certificate: &Bytes, next_validators: &Bytes) -> Result<bool, NodeError> {
         let (height, block_hash) = (header.number, header.hash_slow());
-        let unproved = |reason| NodeError::Unproved { number: height, hash: block_hash, reason };
+        let unverified = |reason| NodeError::Unverified { number: height, hash: block_hash, reason };
         let next_validators = match next_validators.is_empty() {
             true => None,
-            false => Some(decode_validator_set(next_validators).map_err(|error| unproved(error.to_string()))?),
+            false => Some(decode_validator_set(next_validators).map_err(|error| unverified(error.to_string()))?),
         };
-        let refused = |error: LightError| unproved(error.to_string());
-        let certificate = CommitCertificate::decode_exact(certificate).map_err(refused)?;
-        let step = LightStep { height, block_hash, extra_data: named(header), certificate, next_validators };
+        let rejected = |error: LightError| unverified(error.to_string());
+        let certificate = CommitCertificate::decode_exact(certificate).map_err(rejected)?;
+        let step = LightStep { height, block_hash, extra_data: next_set_hash(header), certificate, next_validators };
         let chain = ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() };
         let before = self.state.validators.hash();
-        self.state.advance(&step, &chain, &*self.verifier).map_err(refused)?;
+        self.state.advance(&step, &chain, &*self.verifier).map_err(rejected)?;
         Ok(self.state.validators.hash() != before)
     }
 }
 
-/// Hash of the set that decides the next block; zero, which is no set's, where the header has none.
-fn named(header: &Header) -> B256 {
+/// Returns the hash of the next block's validator set. If the header has none, returns zero, which matches no set.
+fn next_set_hash(header: &Header) -> B256 {
     B256::try_from(&header.extra_data[..]).unwrap_or_default()
 }
 
-/// What a header does not commit to.
-fn misfit(
+/// Returns the name of the first part of the record that does not match the header.
+fn find_mismatch(
     block: &Block,
     receipts: &[ReceiptWithBloom<Receipt>],
     ancestors: &[Header],
@@ -184,8 +185,8 @@ fn misfit(
     if block.body.transactions.len() != receipts.len() {
         return Some("transactions");
     }
-    if let Some(wrong) = body_misfit(block) {
-        return Some(wrong);
+    if let Some(field) = find_body_mismatch(block) {
+        return Some(field);
     }
     if calculate_receipt_root(receipts) != header.receipts_root {
         return Some("receipts");
@@ -202,12 +203,13 @@ fn misfit(
     (!is_long_enough || !is_from_genesis).then_some("ancestors")
 }
 
-/// The part of a body that its header does not commit to.
-pub(super) fn body_misfit(Block { header, body }: &Block) -> Option<&'static str> {
+/// Returns the name of the first part of the body that does not match the header.
+pub(super) fn find_body_mismatch(Block { header, body }: &Block) -> Option<&'static str> {
     if calculate_transaction_root(&body.transactions) != header.transactions_root {
         return Some("transactions");
     }
     let withdrawals_root = body.withdrawals.as_ref().map(|withdrawals| calculate_withdrawals_root(withdrawals));
-    let fits = calculate_ommers_root(&body.ommers) == header.ommers_hash && withdrawals_root == header.withdrawals_root;
-    (!fits).then_some("ommers or withdrawals")
+    let matches =
+        calculate_ommers_root(&body.ommers) == header.ommers_hash && withdrawals_root == header.withdrawals_root;
+    (!matches).then_some("ommers or withdrawals")
 }

@@ -1,10 +1,10 @@
-//! A segment: consecutive old blocks with their receipts and certificates, as a peer sends them for a backfill.
+//! Segments: consecutive old blocks with their receipts and certificates, which peers send during a backfill.
 //!
 //! ```text
-//! be4           length of the segment, these four bytes included
-//! for each block, newest first, RLP strings:   the block │ its certificate │ one receipt (EIP-2718) for each transaction
+//! be4           length of the segment, including these four bytes
+//! for each block, newest first, as RLP strings:   block │ certificate │ one receipt (EIP-2718) per transaction
 //! ```
-use super::proof::body_misfit;
+use super::proof::find_body_mismatch;
 use crate::ledger::Ledger;
 use alloy_consensus::{ReceiptWithBloom, TxReceipt, proofs::ordered_trie_root_with_encoder};
 use alloy_eips::{Decodable2718, Encodable2718};
@@ -14,13 +14,13 @@ use pervade_chainspec::{ChainSpec, params::BLOCK_BODY_BYTES_MAX};
 use pervade_storage::{Block, ExecutedBlock, Receipt, Storage, StorageError};
 use std::sync::Arc;
 
-/// No block is added to a segment of this size: some 500 empty ones.
+/// The size at which a segment is full. It holds about 500 empty blocks.
 const FULL_BYTES: usize = 512 << 10;
-/// Largest segment: ten times the logs that the default gas limit pays for.
+/// The maximum size of a segment, ten times the log data that the default gas limit can pay for.
 const SEGMENT_BYTES_MAX: usize = 256 << 20;
 const LENGTH_BYTES: usize = 4;
 
-/// The segment that begins with block `newest`; `None` if that block or its certificate is not here.
+/// Reads the segment that starts with block `newest`. Returns `None` if that block or its certificate is not stored.
 pub(super) fn read(storage: &Storage, newest: u64) -> Result<Option<Vec<u8>>, StorageError> {
     let mut segment = vec![0; LENGTH_BYTES];
     for number in (storage.first_block().max(1)..=newest).rev() {
@@ -40,16 +40,17 @@ pub(super) fn read(storage: &Storage, newest: u64) -> Result<Option<Vec<u8>>, St
     Ok(length(&segment).map(|_| segment))
 }
 
-/// The length of the segment that begins with these bytes; `None` if it is empty or too long.
-pub(super) fn length(beginning: &[u8]) -> Option<usize> {
-    let length = u32::from_be_bytes(*beginning.first_chunk()?) as usize;
+/// Returns the declared length of the segment that starts with `prefix`, or `None` if it is empty or too long.
+pub(super) fn length(prefix: &[u8]) -> Option<usize> {
+    let length = u32::from_be_bytes(*prefix.first_chunk()?) as usize;
     (LENGTH_BYTES < length && length <= SEGMENT_BYTES_MAX).then_some(length)
 }
 
-/// The blocks of a segment, from the one with this hash down to block `oldest` at most. The hash proves all but the certificates.
+/// Decodes and verifies a segment, from the block with `hash` down to block `oldest` at most. The hash authenticates
+/// everything except the certificates.
 ///
 /// # Errors
-/// What the sender has forged.
+/// Returns a description of the forged data.
 pub(super) fn verify(
     spec: &ChainSpec,
     segment: &[u8],
@@ -68,7 +69,7 @@ pub(super) fn verify(
             block: Arc::new(Ledger::recover(block, &|_| None).map_err(|error| error.to_string())?),
             receipts: Arc::new(receipts),
             state: Arc::default(),
-            // Blocks that validators decide have no difficulty.
+            // Blocks decided by validators have no difficulty.
             total_difficulty: spec.genesis_header().difficulty,
             next_validators: None,
         };
@@ -85,15 +86,15 @@ fn verify_block(bytes: &[u8], hash: B256) -> Result<Block, String> {
     }
     let block: Block = alloy_rlp::decode_exact(bytes).map_err(|error| format!("RLP: {error}"))?;
     if block.header.hash_slow() != hash {
-        return Err(format!("a header is not that of block {hash}"));
+        return Err(format!("the header does not hash to {hash}"));
     }
-    match body_misfit(&block) {
-        Some(wrong) => Err(format!("the {wrong} of block {hash} do not match its header")),
+    match find_body_mismatch(&block) {
+        Some(field) => Err(format!("the {field} of block {hash} do not match its header")),
         None => Ok(block),
     }
 }
 
-/// The root is checked before anything is decoded: forged receipts could take many times their size in memory.
+/// Verifies the receipts root before decoding, because forged receipts could expand to many times their size in memory.
 fn verify_receipts(rest: &mut &[u8], block: &Block) -> Result<Vec<Receipt>, String> {
     let encoded = block.body.transactions.iter().map(|_| string(rest)).collect::<Result<Vec<_>, _>>()?;
     let root = ordered_trie_root_with_encoder(&encoded, |receipt, out| out.extend_from_slice(receipt));
@@ -113,12 +114,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn segments_and_their_blocks_have_limits() {
-        let is_taken = |bytes: usize| length(&(bytes as u32).to_be_bytes()).is_some();
+    fn segment_and_block_sizes_are_limited() {
+        let is_accepted = |bytes: usize| length(&(bytes as u32).to_be_bytes()).is_some();
         let edges = [LENGTH_BYTES, LENGTH_BYTES + 1, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MAX + 1];
-        assert_eq!(edges.map(is_taken), [false, true, true, false]);
-        let refusal = |bytes| verify_block(&vec![0; bytes], B256::ZERO).unwrap_err();
-        assert!(refusal(BLOCK_BODY_BYTES_MAX).starts_with("RLP"));
-        assert!(refusal(BLOCK_BODY_BYTES_MAX + 1).contains("more than"));
+        assert_eq!(edges.map(is_accepted), [false, true, true, false]);
+        let error_for = |bytes| verify_block(&vec![0; bytes], B256::ZERO).unwrap_err();
+        assert!(error_for(BLOCK_BODY_BYTES_MAX).starts_with("RLP"));
+        assert!(error_for(BLOCK_BODY_BYTES_MAX + 1).contains("more than"));
     }
 }

@@ -1,15 +1,17 @@
-//! [`SnapshotStore`]: the snapshots that this node gives to new ones.
+//! Creates snapshots on demand and serves them to new nodes.
 //!
 //! ```text
-//! a peer asks what there is ──► the newest file is too old, or there is none
-//!                                 │ one thread, which rests as long as it works
-//!                                 ▼
-//!                               state after a round block ──► file ──► pieces ──► peers, so many bytes a second
+//! a peer requests offers ──► the newest file is too old, or there is none
+//!                              │ one background thread, throttled to half a core
+//!                              ▼
+//!                            state after an aligned block ──► file ──► pieces ──► peers, rate limited
 //! ```
-//! - Nodes that are asked at about the same time make the same pieces, so that a new node gets them from all at once.
-//! - A file is a view that nothing changes: blocks come and leave the history window meanwhile, and nobody waits for anybody.
-//! - Blocks after the oldest file stay for as long as that does: a new node needs them next.
-//! - Without anybody who asks there is no work and no file.
+//!
+//! - Nodes that receive a request at about the same time create identical pieces, so a new node can download from all
+//!   of them.
+//! - A file is immutable. Block production and pruning continue independently while it is served.
+//! - The blocks after the oldest file are not pruned while that file exists, because a new node needs them next.
+//! - No snapshot is created unless a peer requests one.
 use super::{
     export::export_state,
     message::{SLICE_BYTES, SnapshotOffers, SnapshotRequest},
@@ -31,154 +33,158 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// Bytes that a piece has at least, but for the last.
+/// The minimum size of a piece in bytes. Only the last piece may be smaller.
 pub const PIECE_BYTES: u64 = 1 << 20;
-/// Blocks whose numbers are multiples of this are round.
-const ROUND_BLOCKS: u64 = 256;
-/// The newest snapshot may be so many blocks old before another one is made: a new node executes them.
+/// Snapshots are taken at block numbers that are multiples of this value.
+const ALIGNMENT_BLOCKS: u64 = 256;
+/// The age in blocks at which a newer snapshot is created. A new node has to execute that many blocks.
 const AGE_BLOCKS_MAX: u64 = 4_096;
-/// Files at a time: who has begun with one goes on with it while others begin with the next.
+/// The maximum number of snapshot files. Ongoing downloads can finish with the old file while new ones use the next.
 const FILES_MAX: usize = 2;
-/// One that nobody has read for so long makes room for another.
+/// The idle time after which a file may be replaced by a newer one.
 const IN_USE_TIME: Duration = Duration::from_secs(600);
-/// One that nobody has read for so long is removed.
+/// The idle time after which a file is removed.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(6 * 3_600);
-/// One makes room after this time even if it is read: nobody can keep a node from making newer ones.
+/// The age after which a file may be replaced even if it is in use, so that peers cannot block newer snapshots.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
-/// How often is looked whether files can go.
-const TIDY_PERIOD: Duration = Duration::from_secs(60);
-/// After making one this part of a node's time is free of it: so many times as long as it took.
-const REST_RATIO: u32 = 4;
-/// The same after a failure, at least.
-const FAILURE_REST: Duration = Duration::from_secs(60);
-/// Longest rest between two records.
+/// The interval at which unused files are removed.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
+/// The cooldown after creating a snapshot, as a multiple of the time that it took.
+const COOLDOWN_RATIO: u32 = 4;
+/// The minimum cooldown after a failure.
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(60);
+/// The longest pause between two records.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// What the file system must have left for everything else.
+/// The free disk space that must remain for other uses.
 const DISK_FREE_BYTES_MIN: u64 = 1 << 30;
-/// What all peers together get in a second.
+/// The total upload rate limit across all peers.
 const SERVED_BYTES_PER_SECOND_MAX: u32 = 32 << 20;
-/// Answers wait in memory for their turn no longer than this: peers may ask and go.
+/// The maximum time that a response may wait for the rate limiter. It bounds the memory that abandoned requests can
+/// hold.
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 
 const EXTENSION: &str = "snapshot";
 const UNFINISHED: &str = "part";
 
-/// The snapshots of a running node. Clones share them.
+/// The snapshots that a running node serves. Clones share them.
 #[derive(Clone)]
-pub struct SnapshotStore(Arc<Shared>);
+pub struct SnapshotStore(Arc<StoreInner>);
 
-struct Shared {
+struct StoreInner {
     spec: Arc<ChainSpec>,
     storage: Storage,
-    folder: PathBuf,
+    dir: PathBuf,
     piece_bytes: u64,
-    end: Shutdown,
-    shelf: Mutex<Shelf>,
-    /// When the next answer may leave.
-    next_answer: Mutex<Instant>,
-    /// The segment of old blocks that was read last. The lock lets one be read at a time.
+    shutdown: Shutdown,
+    state: Mutex<SnapshotFiles>,
+    /// The earliest time at which the next response may be sent.
+    next_response_at: Mutex<Instant>,
+    /// The most recently read segment of old blocks. The lock serializes segment reads.
     segment: Mutex<Option<ReadSegment>>,
 }
 
 struct ReadSegment {
     number: u64,
     bytes: Vec<u8>,
-    /// When all that was read so far is within the rate.
-    paid_at: Instant,
+    /// The time at which all reads so far are within the rate limit.
+    ready_at: Instant,
 }
 
 #[derive(Default)]
-struct Shelf {
+struct SnapshotFiles {
     files: Vec<Arc<SnapshotPieces>>,
-    /// What an earlier run has left was looked at.
-    has_looked: bool,
-    /// Makes a snapshot.
+    /// Whether the files from a previous run have been scanned.
+    has_scanned: bool,
+    /// The thread that creates a snapshot.
     worker: Option<JoinHandle<()>>,
-    rests_until: Option<Instant>,
+    cooldown_until: Option<Instant>,
 }
 
-impl Shelf {
-    fn is_making(&self) -> bool {
+impl SnapshotFiles {
+    fn is_creating(&self) -> bool {
         self.worker.as_ref().is_some_and(|worker| !worker.is_finished())
     }
 }
 
 impl SnapshotStore {
-    /// Files in `folder`, which is made when there is one; pieces of at least `piece_bytes`, which are [`PIECE_BYTES`] but for
-    /// tests with small states. What an earlier run has left is given on. Must be called within a runtime.
-    pub fn new(spec: Arc<ChainSpec>, storage: Storage, folder: PathBuf, piece_bytes: u64) -> Self {
-        let (shelf, next_answer) = (Mutex::default(), Mutex::new(Instant::now()));
-        let end = Shutdown::default();
-        let store = Self(Arc::new(Shared {
+    /// Creates a store in `dir`, which is created on demand. Files from a previous run are served again.
+    ///
+    /// `piece_bytes` is [`PIECE_BYTES`], except in tests with a small state. This must be called within a Tokio
+    /// runtime.
+    pub fn new(spec: Arc<ChainSpec>, storage: Storage, dir: PathBuf, piece_bytes: u64) -> Self {
+        let (state, next_response_at) = (Mutex::default(), Mutex::new(Instant::now()));
+        let shutdown = Shutdown::default();
+        let store = Self(Arc::new(StoreInner {
             spec,
             storage,
-            folder,
+            dir,
             piece_bytes,
-            end: end.clone(),
-            shelf,
-            next_answer,
+            shutdown: shutdown.clone(),
+            state,
+            next_response_at,
             segment: Mutex::default(),
         }));
-        let shared = Arc::downgrade(&store.0);
+        let inner = Arc::downgrade(&store.0);
         tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    () = end.begun() => return,
-                    () = tokio::time::sleep(TIDY_PERIOD) => {}
+                    () = shutdown.triggered() => return,
+                    () = tokio::time::sleep(CLEANUP_INTERVAL) => {}
                 }
-                let Some(shared) = shared.upgrade() else { return };
-                shared.tidy();
-                if let Some(mut last) = shared.segment.try_lock() {
-                    last.take_if(|last| last.paid_at.elapsed() > TIDY_PERIOD);
+                let Some(inner) = inner.upgrade() else { return };
+                inner.clean_up();
+                if let Some(mut last) = inner.segment.try_lock() {
+                    last.take_if(|last| last.ready_at.elapsed() > CLEANUP_INTERVAL);
                 }
             }
         });
         store
     }
 
-    /// Makes no more snapshots. When this returns, nothing here reads the storage for one.
-    pub fn end(&self) {
-        self.0.end.begin();
-        let worker = self.0.shelf.lock().worker.take();
+    /// Stops creating snapshots. When this returns, the worker thread no longer reads from storage.
+    pub fn stop(&self) {
+        self.0.shutdown.trigger();
+        let worker = self.0.state.lock().worker.take();
         if worker.is_some_and(|worker| worker.join().is_err()) {
-            tracing::error!("the thread that makes snapshots has panicked");
+            tracing::error!("snapshot worker thread panicked");
         }
     }
 
-    /// Answers a peer, in its turn. The network bounds how many requests there are; one whose turn is far off gets no answer, and
-    /// its sender asks another node.
-    pub fn give(&self, request: InboundRequest, runtime: &Handle) {
-        if self.0.next_answer.lock().saturating_duration_since(Instant::now()) > QUEUE_TIME_MAX {
+    /// Responds to a peer, subject to the rate limit. The network bounds the number of requests. If the wait would be
+    /// too long, the request is dropped and the peer tries another node.
+    pub fn serve(&self, request: InboundRequest, runtime: &Handle) {
+        if self.0.next_response_at.lock().saturating_duration_since(Instant::now()) > QUEUE_TIME_MAX {
             return;
         }
         let store = self.clone();
         runtime.spawn(async move {
             let InboundRequest { data, responder, .. } = request;
             let reader = store.clone();
-            let answered = tokio::task::spawn_blocking(move || reader.answer(&data)).await;
-            // A dropped request tells its sender that there is no answer.
-            let Ok(Some(answer)) = answered else { return };
-            tokio::time::sleep_until(store.0.turn(answer.len()).into()).await;
-            metrics::snapshot_served(answer.len());
-            if let Err(error) = responder.respond(answer.into()) {
-                tracing::debug!(%error, "no answer to a peer");
+            let handled = tokio::task::spawn_blocking(move || reader.handle_request(&data)).await;
+            // Dropping the request fails it on the peer's side.
+            let Ok(Some(response)) = handled else { return };
+            tokio::time::sleep_until(store.0.reserve(response.len()).into()).await;
+            metrics::snapshot_served(response.len());
+            if let Err(error) = responder.respond(response.into()) {
+                tracing::debug!(%error, "failed to respond to snapshot request");
             }
         });
     }
 
-    /// The answer to a request; `None`: there is no such thing here, or it is no request. Blocks the thread while it reads.
-    pub fn answer(&self, request: &[u8]) -> Option<Vec<u8>> {
-        let shared = &self.0;
-        let answer = match SnapshotRequest::decode(request)? {
-            SnapshotRequest::Offers => return Some(shared.offers().encoded()),
-            SnapshotRequest::Head { number, from } => shared.file(number)?.head(from).map(Some),
-            SnapshotRequest::Table { number, from } => Ok(Some(shared.file(number)?.table(from))),
-            SnapshotRequest::Piece { number, index } => shared.file(number)?.piece(index),
-            SnapshotRequest::Segment { number, from } => return shared.segment(number, from),
+    /// Returns the response to a request, or `None` if the request is malformed or the data is not available. This
+    /// blocks on disk reads.
+    pub fn handle_request(&self, request: &[u8]) -> Option<Vec<u8>> {
+        let inner = &self.0;
+        let response = match SnapshotRequest::decode(request)? {
+            SnapshotRequest::Offers => return Some(inner.offers().encoded()),
+            SnapshotRequest::Head { number, from } => inner.file(number)?.head(from).map(Some),
+            SnapshotRequest::Table { number, from } => Ok(Some(inner.file(number)?.table(from))),
+            SnapshotRequest::Piece { number, index } => inner.file(number)?.piece(index),
+            SnapshotRequest::Segment { number, from } => return inner.segment(number, from),
         };
-        answer.unwrap_or_else(|error| {
-            tracing::warn!(%error, "a snapshot cannot be read: it is made again when somebody asks");
-            shared.remove(|_| true);
+        response.unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to read snapshot; it will be recreated on demand");
+            inner.remove(|_| true);
             None
         })
     }
@@ -188,79 +194,80 @@ fn time_for(bytes: usize) -> Duration {
     Duration::from_secs_f64(bytes as f64 / f64::from(SERVED_BYTES_PER_SECOND_MAX))
 }
 
-impl Shared {
-    /// When an answer of so many bytes may leave.
-    fn turn(&self, bytes: usize) -> Instant {
-        let mut next = self.next_answer.lock();
-        let turn = (*next).max(Instant::now());
-        *next = turn + time_for(bytes);
-        turn
+impl StoreInner {
+    /// Reserves bandwidth for a response of this size, and returns the time at which it may be sent.
+    fn reserve(&self, bytes: usize) -> Instant {
+        let mut next = self.next_response_at.lock();
+        let send_at = (*next).max(Instant::now());
+        *next = send_at + time_for(bytes);
+        send_at
     }
 
-    /// A slice of old blocks. Reading segments has a rate of its own, so that it cannot use up that of snapshots.
+    /// Returns a slice of a segment. Segment reads have their own rate limit, so they cannot use up that of snapshots.
     fn segment(&self, number: u64, from: u64) -> Option<Vec<u8>> {
         let mut last = self.segment.lock();
         if last.as_ref().is_none_or(|last| last.number != number) {
             let now = Instant::now();
-            let paid_at = last.as_ref().map_or(now, |last| last.paid_at.max(now));
-            if paid_at > now + QUEUE_TIME_MAX {
+            let ready_at = last.as_ref().map_or(now, |last| last.ready_at.max(now));
+            if ready_at > now + QUEUE_TIME_MAX {
                 return None;
             }
             let read = segment::read(&self.storage, number);
-            let bytes = read.inspect_err(|error| tracing::debug!(%error, "old blocks cannot be read")).ok()??;
-            *last = Some(ReadSegment { number, paid_at: paid_at + time_for(bytes.len()), bytes });
+            let bytes = read.inspect_err(|error| tracing::debug!(%error, "failed to read backfill segment")).ok()??;
+            *last = Some(ReadSegment { number, ready_at: ready_at + time_for(bytes.len()), bytes });
         }
         let rest = last.as_ref()?.bytes.get(usize::try_from(from).ok()?..)?;
         Some(rest[..rest.len().min(SLICE_BYTES)].to_vec())
     }
 
     fn file(&self, number: u64) -> Option<Arc<SnapshotPieces>> {
-        self.shelf.lock().files.iter().find(|file| file.offer.number == number).cloned()
+        self.state.lock().files.iter().find(|file| file.offer.number == number).cloned()
     }
 
-    /// What there is. Somebody wants it: a thread makes what is missing.
+    /// Returns the current offers, and starts the worker thread if a new snapshot is due.
     fn offers(self: &Arc<Self>) -> SnapshotOffers {
-        let mut shelf = self.shelf.lock();
-        let is_resting = shelf.rests_until.is_some_and(|until| until > Instant::now());
-        let is_making = shelf.is_making();
-        if !is_making && !is_resting && !self.end.has_begun() {
-            let is_wanted = !shelf.has_looked || self.wanted(&shelf).is_ok_and(|wanted| wanted.is_some());
-            let shared = self.clone();
-            // Without a thread there is no snapshot, and the next who asks tries again.
-            let work = || thread::Builder::new().name("snapshots".into()).spawn(move || shared.work()).ok();
-            shelf.worker = is_wanted.then(work).flatten();
+        let mut state = self.state.lock();
+        let is_cooling_down = state.cooldown_until.is_some_and(|until| until > Instant::now());
+        let is_creating = state.is_creating();
+        if !is_creating && !is_cooling_down && !self.shutdown.is_triggered() {
+            let is_needed = !state.has_scanned || self.due_block(&state).is_ok_and(|due_block| due_block.is_some());
+            let inner = self.clone();
+            // If the thread cannot be spawned, the next request retries.
+            let work = || thread::Builder::new().name("snapshots".into()).spawn(move || inner.work()).ok();
+            state.worker = is_needed.then(work).flatten();
         }
-        SnapshotOffers { is_making: shelf.is_making(), offers: shelf.files.iter().map(|file| file.offer).collect() }
+        SnapshotOffers { is_creating: state.is_creating(), offers: state.files.iter().map(|file| file.offer).collect() }
     }
 
-    /// The thread: looks at what an earlier run has left, and makes a newer one if it is time.
+    /// Runs on the worker thread. Scans the files from a previous run, and creates a new snapshot if one is due.
     fn work(&self) {
-        let begun = Instant::now();
-        if !self.shelf.lock().has_looked {
+        let started = Instant::now();
+        if !self.state.lock().has_scanned {
             let found = self.find();
-            let mut shelf = self.shelf.lock();
-            (shelf.files, shelf.has_looked) = (found, true);
-            self.hold_blocks(&shelf.files);
+            let mut state = self.state.lock();
+            (state.files, state.has_scanned) = (found, true);
+            self.hold_blocks(&state.files);
         }
-        let made = self.make();
-        let mut shelf = self.shelf.lock();
-        let mut rest = begun.elapsed() * REST_RATIO;
-        if let Err(error) = made
-            && !self.end.has_begun()
+        let created = self.create();
+        let mut state = self.state.lock();
+        let mut cooldown = started.elapsed() * COOLDOWN_RATIO;
+        if let Err(error) = created
+            && !self.shutdown.is_triggered()
         {
-            tracing::warn!(%error, "no snapshot is made for new nodes");
-            rest = rest.max(FAILURE_REST);
+            tracing::warn!(%error, "failed to create snapshot");
+            cooldown = cooldown.max(FAILURE_COOLDOWN);
         }
-        shelf.rests_until = Some(Instant::now() + rest);
+        state.cooldown_until = Some(Instant::now() + cooldown);
     }
 
-    /// Whole files of the folder. Others are removed.
+    /// Opens the complete snapshot files in the directory and removes the others.
     fn find(&self) -> Vec<Arc<SnapshotPieces>> {
         let mut found = Vec::new();
         for path in self.files() {
-            let open = || SnapshotPieces::open(&path, &self.spec.genesis_hash(), self.piece_bytes, &mut self.rests());
+            let open =
+                || SnapshotPieces::open(&path, &self.spec.genesis_hash(), self.piece_bytes, &mut self.throttle());
             match has_extension(&path, EXTENSION).then(open) {
-                // Nobody could go on after it.
+                // The blocks after this snapshot are pruned, so a new node could not sync from it.
                 Some(Ok(file)) if file.offer.number.saturating_add(1) < self.storage.first_block() => remove(&path),
                 Some(Ok(file)) => found.push(Arc::new(file)),
                 Some(Err(NodeError::Interrupted { .. })) => {}
@@ -270,17 +277,17 @@ impl Shared {
         found
     }
 
-    /// Files of snapshots, whoever has written them.
+    /// Returns the paths of all complete and unfinished snapshot files.
     fn files(&self) -> impl Iterator<Item = PathBuf> {
-        let paths = fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        let paths = fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path());
         paths.filter(|path| has_extension(path, EXTENSION) || has_extension(path, UNFINISHED))
     }
 
-    /// Removes files that nobody reads any more, and those that an earlier run has left and nobody has asked for since.
-    fn tidy(&self) {
+    /// Removes idle files, including those from a previous run that no peer has requested since.
+    fn clean_up(&self) {
         self.remove(|file| file.idle() > IDLE_TIME_MAX);
-        let shelf = self.shelf.lock();
-        if shelf.has_looked || shelf.is_making() {
+        let state = self.state.lock();
+        if state.has_scanned || state.is_creating() {
             return;
         }
         let is_old = |path: &Path| {
@@ -290,71 +297,72 @@ impl Shared {
         self.files().filter(|path| has_extension(path, UNFINISHED) || is_old(path)).for_each(|path| remove(&path));
     }
 
-    /// The block whose state is to be offered next, if it is time for one.
-    fn wanted(&self, shelf: &Shelf) -> Result<Option<u64>, StorageError> {
-        let number = round_block(self.storage.written_state()?);
-        let newest = shelf.files.iter().map(|file| file.offer.number).max();
+    /// Returns the block number for the next snapshot, if one is due.
+    fn due_block(&self, state: &SnapshotFiles) -> Result<Option<u64>, StorageError> {
+        let number = aligned_block(self.storage.written_state()?);
+        let newest = state.files.iter().map(|file| file.offer.number).max();
         let is_due = newest.is_none_or(|newest| number >= newest.saturating_add(AGE_BLOCKS_MAX));
-        let has_room = shelf.files.len() < FILES_MAX || shelf.files.iter().any(|file| makes_room(file));
+        let has_capacity = state.files.len() < FILES_MAX || state.files.iter().any(|file| is_evictable(file));
         let is_kept = number > 0 && number >= self.storage.first_state();
-        Ok((is_due && has_room && is_kept).then_some(number))
+        Ok((is_due && has_capacity && is_kept).then_some(number))
     }
 
-    fn make(&self) -> Result<(), NodeError> {
-        let Some(number) = self.wanted(&self.shelf.lock())? else { return Ok(()) };
+    fn create(&self) -> Result<(), NodeError> {
+        let Some(number) = self.due_block(&self.state.lock())? else { return Ok(()) };
         let _held = self.storage.hold_state(number)?;
-        self.make_room();
-        fs::create_dir_all(&self.folder).map_err(NodeError::file("create", &self.folder))?;
-        let path = self.folder.join(format!("{number}.{EXTENSION}"));
+        self.evict();
+        fs::create_dir_all(&self.dir).map_err(NodeError::file("create", &self.dir))?;
+        let path = self.dir.join(format!("{number}.{EXTENSION}"));
         let unfinished = path.with_extension(UNFINISHED);
         let written = self.write(number, &unfinished).and_then(|()| {
             fs::rename(&unfinished, &path).map_err(NodeError::file("write", &path))?;
-            SnapshotPieces::open(&path, &self.spec.genesis_hash(), self.piece_bytes, &mut self.rests())
+            SnapshotPieces::open(&path, &self.spec.genesis_hash(), self.piece_bytes, &mut self.throttle())
         });
         let file = written.inspect_err(|error| {
             remove(&unfinished);
-            // A whole one that was not looked at to its end is there at the next start.
+            // Keep a complete file whose scan was interrupted. The next start picks it up.
             if !matches!(error, NodeError::Interrupted { .. }) {
                 remove(&path);
             }
         })?;
-        tracing::info!(height = number, pieces = file.offer.pieces, "a snapshot for new nodes is made");
-        let files = &mut self.shelf.lock().files;
+        tracing::info!(height = number, pieces = file.offer.pieces, "created snapshot for new nodes");
+        let files = &mut self.state.lock().files;
         files.push(Arc::new(file));
         self.hold_blocks(files);
         Ok(())
     }
 
-    /// Removes the oldest file that can go, if there are as many as may be.
-    fn make_room(&self) {
-        let files = &mut self.shelf.lock().files;
+    /// Removes the oldest evictable file if the store is full.
+    fn evict(&self) {
+        let files = &mut self.state.lock().files;
         if files.len() >= FILES_MAX {
             files.sort_by_key(|file| file.offer.number);
-            let oldest = files.iter().position(|file| makes_room(file)).map(|index| files.remove(index));
+            let oldest = files.iter().position(|file| is_evictable(file)).map(|index| files.remove(index));
             oldest.iter().for_each(|file| remove(&file.path));
             self.hold_blocks(files);
         }
     }
 
-    /// No sync: a file that a crash has cut is found out by its checksums.
+    /// Writes a snapshot file without syncing it. The checksums detect a file that a crash truncated.
     fn write(&self, number: u64, path: &Path) -> Result<(), NodeError> {
         let file = File::create(path).map_err(NodeError::file("create", path))?;
-        let mut rest = self.rests();
-        let mut between = || {
-            check_disk(&self.folder)?;
-            rest()
+        let mut pause = self.throttle();
+        let mut throttle = || {
+            check_disk(&self.dir)?;
+            pause()
         };
         let (output, name) = (BufWriter::with_capacity(1 << 20, file), path.display().to_string());
-        let (_, writer) = export_state(&self.spec, &self.storage, number, output, &name, &mut between)?;
+        let (_, writer) = export_state(&self.spec, &self.storage, number, output, &name, &mut throttle)?;
         let flushed = writer.finish()?.into_inner().map_err(|error| error.into_error());
         flushed.map(drop).map_err(NodeError::file("write", path))
     }
 
-    /// Each call rests as long as was worked since the last one.
-    fn rests(&self) -> impl FnMut() -> Result<(), NodeError> {
+    /// Returns a closure that sleeps for as long as the caller has worked since the previous call, and fails on
+    /// shutdown.
+    fn throttle(&self) -> impl FnMut() -> Result<(), NodeError> {
         let mut worked = Instant::now();
         move || {
-            if self.end.has_begun() {
+            if self.shutdown.is_triggered() {
                 return Err(NodeError::Interrupted { waiting_for: "a snapshot for new nodes" });
             }
             thread::sleep(worked.elapsed().min(PAUSE_MAX));
@@ -363,15 +371,15 @@ impl Shared {
         }
     }
 
-    /// Removes files. Who reads one still does so to the end of his answer.
+    /// Removes the matching files. Reads in progress can still finish.
     fn remove(&self, is_superfluous: impl Fn(&SnapshotPieces) -> bool) {
-        let files = &mut self.shelf.lock().files;
+        let files = &mut self.state.lock().files;
         files.retain(|file| {
-            let goes = is_superfluous(file);
-            if goes {
+            let is_removed = is_superfluous(file);
+            if is_removed {
                 remove(&file.path);
             }
-            !goes
+            !is_removed
         });
         self.hold_blocks(files);
     }
@@ -386,7 +394,7 @@ fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|found| found == extension)
 }
 
-fn makes_room(file: &SnapshotPieces) -> bool {
+fn is_evictable(file: &SnapshotPieces) -> bool {
     file.idle() > IN_USE_TIME || file.age() > AGE_MAX
 }
 
@@ -394,25 +402,26 @@ fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path)
         && path.exists()
     {
-        tracing::warn!(%error, path = %path.display(), "a snapshot cannot be removed");
+        tracing::warn!(%error, path = %path.display(), "failed to remove snapshot");
     }
 }
 
-/// The last round block up to this one: a multiple of [`ROUND_BLOCKS`], or a power of two on a chain that has none yet.
-const fn round_block(number: u64) -> u64 {
+/// Returns the highest aligned block up to `number`: a multiple of [`ALIGNMENT_BLOCKS`], or a power of two on a shorter
+/// chain.
+const fn aligned_block(number: u64) -> u64 {
     match number {
         0 => 0,
-        1..ROUND_BLOCKS => 1 << number.ilog2(),
-        _ => number - number % ROUND_BLOCKS,
+        1..ALIGNMENT_BLOCKS => 1 << number.ilog2(),
+        _ => number - number % ALIGNMENT_BLOCKS,
     }
 }
 
-fn check_disk(folder: &Path) -> Result<(), NodeError> {
-    let disk = rustix::fs::statvfs(folder).map_err(|error| NodeError::file("look at", folder)(error.into()))?;
+fn check_disk(dir: &Path) -> Result<(), NodeError> {
+    let disk = rustix::fs::statvfs(dir).map_err(|error| NodeError::file("inspect", dir)(error.into()))?;
     if disk.f_bavail.saturating_mul(disk.f_frsize) >= DISK_FREE_BYTES_MIN {
         return Ok(());
     }
-    Err(NodeError::file("write to", folder)(io::ErrorKind::StorageFull.into()))
+    Err(NodeError::file("write to", dir)(io::ErrorKind::StorageFull.into()))
 }
 
 #[cfg(test)]
@@ -420,8 +429,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_at_about_the_same_block_choose_the_same_round_one() {
-        let of = [0, 1, 2, 3, 21, 255, 256, 300, 511, 512, 100_000].map(round_block);
-        assert_eq!(of, [0, 1, 2, 2, 16, 128, 256, 256, 256, 512, 99_840]);
+    fn nearby_heads_choose_same_aligned_block() {
+        let aligned = [0, 1, 2, 3, 21, 255, 256, 300, 511, 512, 100_000].map(aligned_block);
+        assert_eq!(aligned, [0, 1, 2, 2, 16, 128, 256, 256, 256, 512, 99_840]);
     }
 }

@@ -1,7 +1,7 @@
-//! Commands of the handle.
+//! Executes the commands that a [`crate::NetworkHandle`] sends.
 use super::{Driver, unix_seconds};
 use crate::{
-    address_book::Origin,
+    address_book::AddressOrigin,
     handle::{Command, PeerInfo},
 };
 use libp2p::PeerId;
@@ -9,19 +9,19 @@ use std::time::Instant;
 use tokio::sync::oneshot;
 
 impl Driver {
-    /// Carries a command out. One that stops the network is handed back with the sender of its answer.
+    /// Executes a command. For a shutdown command, returns the channel on which to confirm completion.
     pub(super) fn on_command(&mut self, command: Command) -> Option<oneshot::Sender<()>> {
         match command {
             Command::Publish { topic, data } => self.publish(topic, &data),
             Command::Validate { token, verdict } => self.validate(&token, verdict),
-            Command::Request { peer, protocol, data, answer } => self.request(peer, protocol, data, answer),
+            Command::Request { peer, protocol, data, reply } => self.request(peer, protocol, data, reply),
             Command::Respond { protocol, channel, data } => self.respond(protocol, channel, data),
-            Command::Report { peer, offence } => self.punish(peer, offence),
-            // Whoever asked may be gone.
-            Command::Peers { answer } => drop(answer.send(self.peer_infos(Instant::now()))),
-            Command::Counts { answer } => drop(answer.send(self.counts(Instant::now()))),
+            Command::Report { peer, offense } => self.penalize(peer, offense),
+            // The caller may have dropped its receiver.
+            Command::Peers { reply } => drop(reply.send(self.peer_infos(Instant::now()))),
+            Command::Counts { reply } => drop(reply.send(self.counts(Instant::now()))),
             Command::AddPeer { peer, address } => {
-                self.book.add(peer, &address, Origin::Trusted, unix_seconds(), Instant::now());
+                self.book.add(peer, &address, AddressOrigin::Trusted, unix_seconds(), Instant::now());
                 self.swarm.behaviour_mut().gate.trust(peer);
                 self.update_fast();
                 self.dial(Instant::now());
@@ -32,13 +32,13 @@ impl Driver {
                 self.update_fast();
                 self.disconnect(peer);
             }
-            Command::Shutdown { answer } => return Some(answer),
+            Command::Shutdown { reply } => return Some(reply),
         }
         None
     }
 
     fn peer_infos(&self, now: Instant) -> Vec<PeerInfo> {
-        let info = |(id, peer): (&PeerId, &super::Peer)| {
+        let info = |(id, peer): (&PeerId, &super::ConnectedPeer)| {
             let (direction, address) = peer.endpoint();
             Some(PeerInfo {
                 peer: *id,

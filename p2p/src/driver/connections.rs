@@ -1,20 +1,20 @@
-//! Connections: handshake, status, addresses, dials.
+//! Connection management: the handshake, status updates, peer discovery and dialing.
 use super::{
-    DISCOVERY_INTERVAL, Driver, Peer,
+    ConnectedPeer, DISCOVERY_INTERVAL, Driver,
     peer::Connection,
-    requests::{is_broken, on_inbound_failure},
+    requests::{is_malformed, on_inbound_failure},
     unix_seconds,
 };
 use crate::{
     Status,
-    address_book::Origin,
+    address_book::AddressOrigin,
     config::{ip_of, is_dialable},
     limits,
     metrics::count_request,
     peer_exchange,
-    reputation::Offence,
+    reputation::Offense,
     request::{PEERS, STATUS},
-    status::{Answer, Welcome},
+    status::{HandshakeResult, StatusResponse},
     topic::Topic,
 };
 use bytes::Bytes;
@@ -31,15 +31,15 @@ use libp2p::{
 use std::time::{Duration, Instant};
 use tracing::{debug, info, warn};
 
-/// Least time between two tellings of the head to one peer.
-const TELL_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest text of a peer's program that is kept.
+/// The minimum interval between head announcements to one peer.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The length to which a peer's agent string is truncated.
 const AGENT_BYTES_MAX: usize = 64;
 
 impl Driver {
     pub(super) fn on_connection(&mut self, peer: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint) {
         let now = Instant::now();
-        let known = self.peers.entry(peer).or_insert_with(|| Peer::new(now));
+        let known = self.peers.entry(peer).or_insert_with(|| ConnectedPeer::new(now));
         let first = known.connections.is_empty();
         known.add(connection, endpoint, now);
         if endpoint.is_dialer() {
@@ -48,8 +48,8 @@ impl Driver {
         if first {
             let score = f64::from(self.reputation.score(&peer, now));
             self.swarm.behaviour_mut().gossip.set_application_score(&peer, score);
-            // Both sides begin: the answer to either completes the handshake.
-            self.tell_status(peer, now);
+            // Both sides send their status. Receiving either the request or the response completes the handshake.
+            self.send_status(peer, now);
         }
     }
 
@@ -61,8 +61,8 @@ impl Driver {
             return;
         }
         let was_known = self.peers.remove(&peer).is_some_and(|known| known.status.is_some());
-        // Before it is told: who hears of it and asks must not find the peer counted.
-        self.show_peer_count();
+        // Update the count first, so that a consumer that reacts to the event sees the new value.
+        self.update_peer_count();
         if was_known {
             info!(%peer, "peer disconnected");
             self.events.disconnected(peer);
@@ -74,7 +74,7 @@ impl Driver {
         debug!(%peer, %error, "dial failed");
         match error {
             DialError::WrongPeerId { .. } => {
-                warn!(%peer, %error, "another peer answers at its address");
+                warn!(%peer, %error, "peer ID mismatch at the dialed address");
                 self.book.failed(&peer, Instant::now());
             }
             DialError::DialPeerConditionFalse(_) => {}
@@ -82,22 +82,24 @@ impl Driver {
         }
     }
 
-    fn tell_status(&mut self, peer: PeerId, now: Instant) {
+    fn send_status(&mut self, peer: PeerId, now: Instant) {
         if let Some(known) = self.peers.get_mut(&peer) {
-            known.told = Some((self.status.head, now));
+            known.announced = Some((self.status.head, now));
             self.swarm.behaviour_mut().status.send_request(&peer, Some(self.status.encode()));
         }
     }
 
-    /// Tells peers that do not know it of the newest head, once a second at most.
-    pub(super) fn tell_head(&mut self, now: Instant) {
+    /// Announces the current head to the peers that have not received it, at most once per second.
+    pub(super) fn announce_head(&mut self, now: Instant) {
         let head = self.status.head;
-        let stale = |peer: &Peer| {
-            peer.told.is_none_or(|(told, at)| told != head && now.saturating_duration_since(at) >= TELL_INTERVAL)
+        let stale = |peer: &ConnectedPeer| {
+            peer.announced.is_none_or(|(announced, at)| {
+                announced != head && now.saturating_duration_since(at) >= ANNOUNCE_INTERVAL
+            })
         };
         let stale: Vec<_> = self.handshaken().filter(|(_, peer)| stale(peer)).map(|(peer, _)| *peer).collect();
         for peer in stale {
-            self.tell_status(peer, now);
+            self.send_status(peer, now);
         }
     }
 
@@ -106,70 +108,71 @@ impl Driver {
             Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
                 let admitted = self.peers.get_mut(&peer).is_some_and(|peer| peer.admit_request(STATUS, Instant::now()));
                 if !admitted {
-                    self.punish(peer, Offence::Flood);
+                    self.penalize(peer, Offense::Flood);
                     return;
                 }
                 let Some(status) = request.as_deref().and_then(Status::decode) else {
-                    self.punish(peer, Offence::Invalid);
+                    self.penalize(peer, Offense::Invalid);
                     return;
                 };
-                let welcome = self.chain.judge(&status);
-                let answer = Answer { welcome, status: self.status };
-                // An error means that the peer is gone already.
-                let _ = self.swarm.behaviour_mut().status.send_response(channel, answer.encode());
-                self.on_status(peer, status, welcome, true);
+                let result = self.chain.check_status(&status);
+                let reply = StatusResponse { result, status: self.status };
+                // An error means that the peer has already disconnected.
+                let _ = self.swarm.behaviour_mut().status.send_response(channel, reply.encode());
+                self.on_status(peer, status, result, true);
             }
             Event::Message { peer, message: Message::Response { response, .. }, .. } => {
-                let Some(answer) = Answer::decode(&response) else {
-                    self.punish(peer, Offence::Invalid);
+                let Some(reply) = StatusResponse::decode(&response) else {
+                    self.penalize(peer, Offense::Invalid);
                     return;
                 };
-                let welcome = match self.chain.judge(&answer.status) {
-                    Welcome::Welcome => answer.welcome,
+                let result = match self.chain.check_status(&reply.status) {
+                    HandshakeResult::Accepted => reply.result,
                     other => other,
                 };
-                self.on_status(peer, answer.status, welcome, false);
+                self.on_status(peer, reply.status, result, false);
             }
             Event::OutboundFailure { peer, error, .. } => {
-                debug!(%peer, %error, "status not answered");
+                debug!(%peer, %error, "status request failed");
                 match error {
                     OutboundFailure::UnsupportedProtocols => {
-                        info!(%peer, "not a peer of this kind of network");
-                        self.book.useless(&peer, Instant::now());
+                        info!(%peer, "peer does not support the Pervade protocol");
+                        self.book.mark_unusable(&peer, Instant::now());
                         self.disconnect(peer);
                     }
-                    OutboundFailure::Io(error) if is_broken(Some(&error)) => {
-                        self.punish(peer, Offence::Invalid);
+                    OutboundFailure::Io(error) if is_malformed(Some(&error)) => {
+                        self.penalize(peer, Offense::Invalid);
                     }
-                    OutboundFailure::Timeout => self.punish(peer, Offence::NoAnswer),
+                    OutboundFailure::Timeout => self.penalize(peer, Offense::NoResponse),
                     _ => {}
                 }
             }
             Event::InboundFailure { peer, error, .. } => on_inbound_failure(STATUS.name, peer, &error),
             Event::ResponseSent { peer, .. } => {
-                // It has been told why; there is nothing more to say to it.
-                if self.peers.get(&peer).is_some_and(|peer| peer.unwelcome) {
+                // The peer has now received the reason for its rejection.
+                if self.peers.get(&peer).is_some_and(|peer| peer.is_rejected) {
                     self.disconnect(peer);
                 }
             }
         }
     }
 
-    /// Judges a peer by its status: in, or out. One that is about to be told why is disconnected after that.
-    fn on_status(&mut self, peer: PeerId, status: Status, welcome: Welcome, answering: bool) {
+    /// Accepts or rejects a peer based on its status. If a response to it is pending, a rejected peer is disconnected
+    /// only after that response is sent.
+    fn on_status(&mut self, peer: PeerId, status: Status, result: HandshakeResult, is_responding: bool) {
         let Some(known) = self.peers.get_mut(&peer) else { return };
-        if welcome != Welcome::Welcome {
+        if result != HandshakeResult::Accepted {
             let (direction, address) = known.endpoint();
-            known.unwelcome = true;
+            known.is_rejected = true;
             warn!(
-                %peer, %address, ?direction, reason = welcome.reason(),
-                own_chain_id = self.status.chain_id, its_chain_id = status.chain_id,
-                own_genesis_hash = %self.status.genesis_hash, its_genesis_hash = %status.genesis_hash,
-                own_fork = ?self.status.fork_id, its_fork = ?status.fork_id,
-                "a peer of another chain is refused"
+                %peer, %address, ?direction, reason = result.reason(),
+                own_chain_id = self.status.chain_id, peer_chain_id = status.chain_id,
+                own_genesis_hash = %self.status.genesis_hash, peer_genesis_hash = %status.genesis_hash,
+                own_fork = ?self.status.fork_id, peer_fork = ?status.fork_id,
+                "rejected peer from another chain"
             );
-            self.book.useless(&peer, Instant::now());
-            if !answering {
+            self.book.mark_unusable(&peer, Instant::now());
+            if !is_responding {
                 self.disconnect(peer);
             }
             return;
@@ -180,20 +183,20 @@ impl Driver {
             None => {
                 let (direction, address) = known.endpoint();
                 info!(%peer, %address, ?direction, height = status.head.number, "peer connected");
-                self.show_peer_count();
+                self.update_peer_count();
                 self.events.connected(peer, direction, address, status);
             }
         }
     }
 
-    pub(super) fn end_slow_handshakes(&mut self, now: Instant) {
-        let slow = |peer: &Peer| {
-            let is_done = peer.status.is_some() && !peer.unwelcome && peer.topics.len() == Topic::ALL.len();
+    pub(super) fn expire_handshakes(&mut self, now: Instant) {
+        let slow = |peer: &ConnectedPeer| {
+            let is_done = peer.status.is_some() && !peer.is_rejected && peer.topics.len() == Topic::ALL.len();
             !is_done && now.saturating_duration_since(peer.since) >= limits::HANDSHAKE_TIMEOUT
         };
         let slow: Vec<_> = self.peers.iter().filter(|(_, peer)| slow(peer)).map(|(peer, _)| *peer).collect();
         for peer in slow {
-            debug!(%peer, "no handshake in time");
+            debug!(%peer, "handshake timed out");
             self.disconnect(peer);
         }
     }
@@ -201,13 +204,14 @@ impl Driver {
     pub(super) fn on_identify_event(&mut self, event: identify::Event) {
         let identify::Event::Received { peer_id, info, .. } = event else { return };
         let Some(peer) = self.peers.get_mut(&peer_id) else { return };
-        peer.agent = info.agent_version.chars().filter(|one| !one.is_control()).take(AGENT_BYTES_MAX).collect();
-        // It may say where it listens, but only at the address that it comes from: nobody is sent to others' doors.
+        peer.agent = info.agent_version.chars().filter(|item| !item.is_control()).take(AGENT_BYTES_MAX).collect();
+        // Accept only listen addresses on the IP that the peer connected from, so that it cannot direct dials at third
+        // parties.
         let from = peer.ip();
         let own = info.listen_addrs.iter().filter(|address| is_dialable(address) && ip_of(address) == from);
         let own: Vec<_> = own.take(limits::ADDRESSES_PER_PEER_MAX).cloned().collect();
         for address in own {
-            self.book.add(peer_id, &address, Origin::Learned, unix_seconds(), Instant::now());
+            self.book.add(peer_id, &address, AddressOrigin::Learned, unix_seconds(), Instant::now());
         }
     }
 
@@ -217,31 +221,34 @@ impl Driver {
             Ok(time) => {
                 peer.ping = Some(time);
                 if let Some(connection) = peer.connections.get_mut(&event.connection) {
-                    connection.answered = Instant::now();
+                    connection.last_pong = Instant::now();
                 }
             }
             Err(error) => debug!(peer = %event.peer, %error, "ping failed"),
         }
     }
 
-    /// Closes connections on which no ping is answered. The pings' own failures do not tell: the first is kept back, and later ones are
-    /// those of new streams.
-    pub(super) fn end_dead_connections(&mut self, now: Instant) {
-        let is_dead = |one: &Connection| now.saturating_duration_since(one.answered) >= limits::PING_SILENCE_MAX;
+    /// Closes the connections on which pings have gone without a response for too long.
+    ///
+    /// Ping failure events are not reliable for this: libp2p suppresses the first one, and later ones come from opening
+    /// new streams.
+    pub(super) fn close_dead_connections(&mut self, now: Instant) {
+        let is_dead =
+            |item: &Connection| now.saturating_duration_since(item.last_pong) >= limits::PING_RESPONSE_TIMEOUT;
         let connections =
-            self.peers.iter().flat_map(|(peer, known)| known.connections.iter().map(move |one| (peer, one)));
-        let dead = connections.filter(|(_, (_, one))| is_dead(one)).map(|(peer, (id, _))| (*peer, *id));
+            self.peers.iter().flat_map(|(peer, known)| known.connections.iter().map(move |item| (peer, item)));
+        let dead = connections.filter(|(_, (_, item))| is_dead(item)).map(|(peer, (id, _))| (*peer, *id));
         for (peer, connection) in dead.collect::<Vec<_>>() {
-            debug!(%peer, "no answer to pings");
+            debug!(%peer, "ping timed out; closing connection");
             self.swarm.close_connection(connection);
         }
     }
 
-    /// Dials who is due: trusted peers always, others while there is room.
+    /// Dials the peers that are due: all trusted peers, and others while outbound slots are free.
     pub(super) fn dial(&mut self, now: Instant) {
-        let room = self.swarm.behaviour().gate.outbound_room();
+        let free_slots = self.swarm.behaviour().gate.free_outbound_slots();
         let (peers, gate) = (&self.peers, &self.swarm.behaviour().gate);
-        let due = self.book.due(now, room, |peer| peers.contains_key(peer) || gate.is_banned(peer, now));
+        let due = self.book.due(now, free_slots, |peer| peers.contains_key(peer) || gate.is_banned(peer, now));
         for (peer, addresses) in due.into_iter().take(limits::CONNECTIONS_PENDING_OUT_MAX) {
             let dial = DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
             if let Err(error) = self.swarm.dial(dial.build()) {
@@ -250,10 +257,10 @@ impl Driver {
         }
     }
 
-    /// Asks a peer for others while there is room to dial them.
+    /// Requests addresses from a random peer if outbound slots are free.
     pub(super) fn discover(&mut self, now: Instant) {
         let recent = self.last_discovery.is_some_and(|last| now.saturating_duration_since(last) < DISCOVERY_INTERVAL);
-        if !self.config.discovery || recent || self.swarm.behaviour().gate.outbound_room() == 0 {
+        if !self.config.discovery || recent || self.swarm.behaviour().gate.free_outbound_slots() == 0 {
             return;
         }
         let candidates: Vec<_> = self.handshaken().map(|(peer, _)| *peer).collect();
@@ -269,27 +276,27 @@ impl Driver {
                 let Some(known) = self.peers.get_mut(&peer).filter(|known| known.status.is_some()) else { return };
                 let valid = request.as_deref().is_some_and(peer_exchange::is_request);
                 if !known.admit_request(PEERS, Instant::now()) || !valid {
-                    self.punish(peer, if valid { Offence::Flood } else { Offence::Invalid });
+                    self.penalize(peer, if valid { Offense::Flood } else { Offense::Invalid });
                     return;
                 }
                 let (_, address) = known.endpoint();
-                let told =
+                let addresses =
                     if self.config.discovery { peer_exchange::choose(&self.book, &peer, &address) } else { Vec::new() };
                 count_request(PEERS.name, "served");
-                // An error means that the peer is gone already.
-                let _ = self.swarm.behaviour_mut().peers.send_response(channel, peer_exchange::encode(&told));
+                // An error means that the peer has already disconnected.
+                let _ = self.swarm.behaviour_mut().peers.send_response(channel, peer_exchange::encode(&addresses));
             }
             Event::Message { peer, message: Message::Response { response, .. }, .. } => {
                 let Some(known) = self.peers.get(&peer) else { return };
                 let (_, from) = known.endpoint();
-                let Some(told) = peer_exchange::decode(&response) else {
-                    self.punish(peer, Offence::Invalid);
+                let Some(addresses) = peer_exchange::decode(&response) else {
+                    self.penalize(peer, Offense::Invalid);
                     return;
                 };
                 let own = *self.swarm.local_peer_id();
-                for (other, address) in told {
-                    if other != own && peer_exchange::is_believable(&address, &from) {
-                        self.book.add(other, &address, Origin::Learned, 0, Instant::now());
+                for (other, address) in addresses {
+                    if other != own && peer_exchange::is_plausible(&address, &from) {
+                        self.book.add(other, &address, AddressOrigin::Learned, 0, Instant::now());
                     }
                 }
             }

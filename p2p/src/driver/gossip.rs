@@ -1,10 +1,10 @@
-//! Gossip: publishing, receiving, verdicts.
+//! Publishes, receives and validates gossip messages.
 use super::Driver;
 use crate::{
     event::{GossipMessage, MessageToken},
     limits,
     metrics::count_gossip,
-    reputation::Offence,
+    reputation::Offense,
     topic::{self, Topic, Verdict},
 };
 use bytes::Bytes;
@@ -15,22 +15,23 @@ use libp2p::{
 use std::{collections::BTreeMap, time::Instant};
 use tracing::{debug, trace};
 
-/// How many repeat bytes that others have used are skipped when this node says a content again.
+/// The maximum number of repeat counter values to try when rebroadcasting, because other nodes may have used some of
+/// them.
 const REPEATS_SKIPPED_MAX: usize = 32;
 
-/// How often contents of one topic were published by this node: a repeated one gets another id. The one that was published longest
-/// ago goes first out.
+/// An LRU cache of the repeat counters of recently published contents on one topic. A new counter value gives a
+/// rebroadcast a new message ID.
 #[derive(Debug, Default)]
-pub(super) struct Repeats {
-    /// Repeat byte and number of the last publication, by the hash of the content.
+pub(super) struct RepeatCounters {
+    /// The repeat counter and the sequence number of the last publication, by content hash.
     counts: BTreeMap<[u8; 32], (u8, u64)>,
-    /// The same hashes by that number.
+    /// The content hashes by sequence number, for eviction.
     order: BTreeMap<u64, [u8; 32]>,
     published: u64,
 }
 
-impl Repeats {
-    /// The repeat byte for one more publication of `data`.
+impl RepeatCounters {
+    /// Returns the repeat counter for the next publication of `data`.
     fn next(&mut self, data: &[u8]) -> u8 {
         let hash = *blake3::hash(data).as_bytes();
         let count = match self.counts.get(&hash) {
@@ -57,7 +58,8 @@ impl Driver {
         let Some(hash) = self.topics.hash(topic).cloned() else { return };
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         let repeats = self.repeats.entry(topic).or_default();
-        // Others may have said the same, as often. Transactions that they have told need not be told by this node as well.
+        // Another node may have published the same content with the same counter, so try further values. For
+        // transactions, a duplicate means that they are already propagating.
         let attempts = if topic == Topic::Transactions { 1 } else { REPEATS_SKIPPED_MAX };
         let mut outcome = Err(PublishError::Duplicate);
         for _ in 0..attempts {
@@ -71,7 +73,7 @@ impl Driver {
             Err(PublishError::Duplicate) => "duplicate",
             Err(PublishError::NoPeersSubscribedToTopic) => "alone",
             Err(error) => {
-                debug!(topic = topic.name(), %error, "not published");
+                debug!(topic = topic.name(), %error, "failed to publish gossip message");
                 "failed"
             }
         };
@@ -83,9 +85,9 @@ impl Driver {
             Event::Message { propagation_source, message_id, message } => {
                 self.on_gossip_message(propagation_source, message_id, message);
             }
-            Event::GossipsubNotSupported { peer_id } => debug!(peer = %peer_id, "a peer without gossip"),
+            Event::GossipsubNotSupported { peer_id } => debug!(peer = %peer_id, "peer does not support gossipsub"),
             Event::SlowPeer { peer_id, failed_messages } => {
-                trace!(peer = %peer_id, ?failed_messages, "a peer does not keep up");
+                trace!(peer = %peer_id, ?failed_messages, "dropping gossip for slow peer");
                 crate::metrics::count_dropped("gossip-out");
             }
             Event::Subscribed { peer_id, topic } => self.on_subscribed(peer_id, &topic),
@@ -93,12 +95,15 @@ impl Driver {
         }
     }
 
-    /// Peers tell their topics once, when they connect. One that does so again has lost the connection that this node still has,
-    /// and with it what it was told: it would never know whom to send its messages. So both begin anew.
+    /// Records a topic subscription, and disconnects the peer if it is a duplicate.
+    ///
+    /// Peers subscribe only once, when they connect. A duplicate means that the peer lost a connection that is still
+    /// open on this side, and with it this node's subscriptions. It would never send messages to this node, so both
+    /// sides must reconnect.
     fn on_subscribed(&mut self, peer: PeerId, topic: &TopicHash) {
         let Some(topic) = self.topics.topic(topic) else { return };
         if self.peers.get_mut(&peer).is_some_and(|known| !known.topics.insert(topic)) {
-            debug!(%peer, "it has come anew: its connections are closed, and it connects again");
+            debug!(%peer, "duplicate subscription; disconnecting so that the peer reconnects");
             self.disconnect(peer);
         }
     }
@@ -116,7 +121,7 @@ impl Driver {
         if !admitted {
             count_gossip(topic, "flood", bytes);
             self.validate(&token, Verdict::Ignore);
-            self.punish(peer, Offence::Flood);
+            self.penalize(peer, Offense::Flood);
             return;
         }
         count_gossip(topic, "received", bytes);
@@ -134,10 +139,10 @@ impl Driver {
         count_gossip(token.topic, outcome, 0);
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         if !gossip.report_message_validation_result(&token.id, &token.peer, acceptance) {
-            trace!(topic = token.topic.name(), "the verdict came too late to forward the message");
+            trace!(topic = token.topic.name(), "verdict arrived too late to forward the message");
         }
         if verdict == Verdict::Reject {
-            self.punish(token.peer, Offence::Invalid);
+            self.penalize(token.peer, Offense::Invalid);
         }
     }
 }
@@ -147,25 +152,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_content_is_numbered_each_time_it_is_published() {
-        let mut repeats = Repeats::default();
+    fn repeat_counter_increments_per_content() {
+        let mut repeats = RepeatCounters::default();
         assert_eq!([(); 3].map(|()| repeats.next(b"vote")), [0, 1, 2]);
         assert_eq!(repeats.next(b"another"), 0);
     }
 
     #[test]
-    fn no_more_than_the_limit_of_contents_is_counted() {
-        let mut repeats = Repeats::default();
-        let publish_others = |repeats: &mut Repeats, count: usize| {
+    fn evicts_least_recently_published_content() {
+        let mut repeats = RepeatCounters::default();
+        let publish_others = |repeats: &mut RepeatCounters, count: usize| {
             for index in 0..count {
                 repeats.next(&index.to_be_bytes());
             }
         };
         repeats.next(b"first");
         publish_others(&mut repeats, limits::REPEATED_CONTENTS_MAX - 1);
-        assert_eq!(repeats.next(b"first"), 1, "at the limit it is remembered");
+        assert_eq!(repeats.next(b"first"), 1, "nothing should be evicted at the limit");
         publish_others(&mut repeats, limits::REPEATED_CONTENTS_MAX - 1);
-        assert_eq!(repeats.next(b"first"), 2, "its last time counts, not its first");
+        assert_eq!(repeats.next(b"first"), 2, "republishing should refresh the entry");
         publish_others(&mut repeats, limits::REPEATED_CONTENTS_MAX);
         assert_eq!(repeats.next(b"first"), 0);
         assert_eq!((repeats.counts.len(), repeats.order.len()), [limits::REPEATED_CONTENTS_MAX; 2].into());

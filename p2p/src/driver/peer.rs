@@ -1,10 +1,10 @@
-//! What the driver knows of one connected peer.
+//! The driver's state for one connected peer.
 use crate::{
-    Head, Status,
+    PeerHead, Status,
     config::ip_of,
     event::Direction,
     limits,
-    rate::Rate,
+    rate::RateLimiter,
     request::{CONTENT, PEERS, SNAPSHOT, STATUS, SYNC, WireProtocol},
     topic::Topic,
 };
@@ -19,45 +19,46 @@ use std::{
 pub(super) struct Connection {
     pub(super) direction: Direction,
     pub(super) address: Multiaddr,
-    /// When the other side last answered a ping, or the connection began.
-    pub(super) answered: Instant,
+    /// The time of the last ping response, or of establishing the connection.
+    pub(super) last_pong: Instant,
 }
 
-/// A connected peer, from its first connection to its last.
-pub(super) struct Peer {
+/// A peer with at least one open connection.
+pub(super) struct ConnectedPeer {
     pub(super) connections: BTreeMap<ConnectionId, Connection>,
-    /// What it said at the handshake and since; `None` until then.
+    /// The peer's latest status, or `None` before the handshake.
     pub(super) status: Option<Status>,
-    /// It is on another chain, and is being told.
-    pub(super) unwelcome: bool,
+    /// Whether the peer is on another chain and is about to be disconnected.
+    pub(super) is_rejected: bool,
     pub(super) since: Instant,
     pub(super) agent: String,
     pub(super) ping: Option<Duration>,
-    /// The head that this node told it last, and when.
-    pub(super) told: Option<(Head, Instant)>,
-    /// Topics that it has told since it connected.
+    /// The last head that was announced to the peer, and the time of that announcement.
+    pub(super) announced: Option<(PeerHead, Instant)>,
+    /// The topics that the peer has subscribed to since it connected.
     pub(super) topics: BTreeSet<Topic>,
-    /// Requests of this node in progress with it.
+    /// The number of requests in flight to the peer.
     pub(super) requests_out: usize,
-    gossip: [Rate; Topic::ALL.len()],
-    requests: [(WireProtocol, Rate); 5],
+    gossip: [RateLimiter; Topic::ALL.len()],
+    requests: [(WireProtocol, RateLimiter); 5],
 }
 
-impl Peer {
+impl ConnectedPeer {
     pub(super) fn new(now: Instant) -> Self {
         let gossip = limits::GOSSIP_MESSAGES_PER_SECOND_MAX;
-        let rate = |protocol: WireProtocol| (protocol, Rate::new(protocol.per_minute_max, protocol.burst_max, now));
+        let rate =
+            |protocol: WireProtocol| (protocol, RateLimiter::new(protocol.per_minute_max, protocol.burst_max, now));
         Self {
             connections: BTreeMap::new(),
             status: None,
-            unwelcome: false,
+            is_rejected: false,
             since: now,
             agent: String::new(),
             ping: None,
-            told: None,
+            announced: None,
             topics: BTreeSet::new(),
             requests_out: 0,
-            gossip: Topic::ALL.map(|_| Rate::new(gossip.saturating_mul(60), gossip.saturating_mul(2), now)),
+            gossip: Topic::ALL.map(|_| RateLimiter::new(gossip.saturating_mul(60), gossip.saturating_mul(2), now)),
             requests: [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT].map(rate),
         }
     }
@@ -65,10 +66,10 @@ impl Peer {
     pub(super) fn add(&mut self, connection: ConnectionId, endpoint: &ConnectedPoint, now: Instant) {
         let direction = if endpoint.is_dialer() { Direction::Outbound } else { Direction::Inbound };
         let address = endpoint.get_remote_address().clone();
-        self.connections.insert(connection, Connection { direction, address, answered: now });
+        self.connections.insert(connection, Connection { direction, address, last_pong: now });
     }
 
-    /// Direction and address of its oldest connection.
+    /// Returns the direction and address of the oldest connection.
     pub(super) fn endpoint(&self) -> (Direction, Multiaddr) {
         let first = self.connections.values().next();
         first.map_or((Direction::Inbound, Multiaddr::empty()), |first| (first.direction, first.address.clone()))
@@ -78,13 +79,13 @@ impl Peer {
         ip_of(&self.endpoint().1)
     }
 
-    /// Whether one more message of that topic is within its rate.
+    /// Returns whether another message on this topic is within the rate limit.
     pub(super) fn admit_gossip(&mut self, topic: Topic, now: Instant) -> bool {
         let rate = Topic::ALL.iter().position(|other| *other == topic).and_then(|index| self.gossip.get_mut(index));
         rate.is_some_and(|rate| rate.admit(now))
     }
 
-    /// Whether one more request of that protocol is within its rate.
+    /// Returns whether another request of this protocol is within the rate limit.
     pub(super) fn admit_request(&mut self, protocol: WireProtocol, now: Instant) -> bool {
         let rate = self.requests.iter_mut().find(|(other, _)| *other == protocol);
         rate.is_some_and(|(_, rate)| rate.admit(now))
@@ -96,9 +97,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_and_messages_pass_up_to_their_burst_and_not_one_more() {
+    fn limits_request_and_gossip_bursts() {
         let now = Instant::now();
-        let mut peer = Peer::new(now);
+        let mut peer = ConnectedPeer::new(now);
         for protocol in [STATUS, PEERS, SYNC, CONTENT, SNAPSHOT] {
             for _ in 0..protocol.burst_max {
                 assert!(peer.admit_request(protocol, now));

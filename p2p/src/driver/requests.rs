@@ -1,7 +1,7 @@
-//! Requests for blocks and content, in both directions.
+//! Handles inbound and outbound sync, content and snapshot requests.
 use super::Driver;
 use crate::{
-    RequestError, event::InboundRequest, handle::Responder, limits, metrics::count_request, reputation::Offence,
+    RequestError, event::InboundRequest, handle::Responder, limits, metrics::count_request, reputation::Offense,
     request::Protocol,
 };
 use bytes::Bytes;
@@ -15,13 +15,13 @@ use std::{collections::BTreeMap, io, time::Instant};
 use tokio::sync::oneshot;
 use tracing::debug;
 
-/// A request of this node that waits for its answer.
+/// An outbound request that awaits its response.
 pub(super) struct PendingRequest {
     peer: PeerId,
-    answer: oneshot::Sender<Result<Bytes, RequestError>>,
+    reply: oneshot::Sender<Result<Bytes, RequestError>>,
 }
 
-/// Requests of peers that are not finished, with who asked, and whether it is a stranger: neither trusted nor a validator.
+/// The inbound requests in flight, each with its sender and whether that sender is untrusted.
 #[derive(Debug)]
 pub(super) struct InFlight<I = InboundRequestId>(BTreeMap<(Protocol, I), (PeerId, bool)>);
 
@@ -32,21 +32,21 @@ impl<I> Default for InFlight<I> {
 }
 
 impl<I: Ord> InFlight<I> {
-    /// Whether there is room for one more of that protocol, in total, of strangers and of that peer.
-    fn admit(&mut self, protocol: Protocol, id: I, (peer, is_stranger): (PeerId, bool)) -> bool {
-        let (mut all, mut strangers, mut own) = (0usize, 0usize, 0usize);
-        for ((other, _), (asker, was_stranger)) in &self.0 {
+    /// Records a request if it is within the protocol's total, untrusted and per-peer limits.
+    fn admit(&mut self, protocol: Protocol, id: I, peer: PeerId, is_untrusted: bool) -> bool {
+        let (mut all, mut untrusted, mut own) = (0usize, 0usize, 0usize);
+        for ((other, _), (sender, was_untrusted)) in &self.0 {
             if *other == protocol {
                 all = all.saturating_add(1);
-                strangers = strangers.saturating_add(usize::from(*was_stranger));
-                own = own.saturating_add(usize::from(*asker == peer));
+                untrusted = untrusted.saturating_add(usize::from(*was_untrusted));
+                own = own.saturating_add(usize::from(*sender == peer));
             }
         }
         let admitted = all < limits::REQUESTS_IN_MAX
             && own < limits::REQUESTS_PER_PEER_MAX
-            && (!is_stranger || strangers < limits::REQUESTS_OF_STRANGERS_MAX);
+            && (!is_untrusted || untrusted < limits::UNTRUSTED_REQUESTS_MAX);
         if admitted {
-            self.0.insert((protocol, id), (peer, is_stranger));
+            self.0.insert((protocol, id), (peer, is_untrusted));
         }
         admitted
     }
@@ -66,10 +66,10 @@ impl Driver {
         peer: PeerId,
         protocol: Protocol,
         data: Bytes,
-        answer: oneshot::Sender<Result<Bytes, RequestError>>,
+        reply: oneshot::Sender<Result<Bytes, RequestError>>,
     ) {
         let in_progress = self.pending.len();
-        let refused = match self.peers.get_mut(&peer) {
+        let rejection = match self.peers.get_mut(&peer) {
             Some(known) if known.status.is_some() => {
                 if in_progress >= limits::REQUESTS_OUT_MAX || known.requests_out >= limits::REQUESTS_PER_PEER_MAX {
                     Some(RequestError::Busy { in_progress })
@@ -80,18 +80,18 @@ impl Driver {
             }
             _ => Some(RequestError::NotConnected { peer }),
         };
-        if let Some(error) = refused {
-            // Whoever asked may be gone.
-            let _ = answer.send(Err(error));
+        if let Some(error) = rejection {
+            // The caller may have dropped its receiver.
+            let _ = reply.send(Err(error));
             return;
         }
         let id = self.swarm.behaviour_mut().requests(protocol).send_request(&peer, Some(data));
-        self.pending.insert((protocol, id), PendingRequest { peer, answer });
+        self.pending.insert((protocol, id), PendingRequest { peer, reply });
     }
 
     pub(super) fn respond(&mut self, protocol: Protocol, channel: ResponseChannel<Bytes>, data: Bytes) {
         if self.swarm.behaviour_mut().requests(protocol).send_response(channel, data).is_err() {
-            debug!(protocol = protocol.name(), "an answer came too late");
+            debug!(protocol = protocol.name(), "response was too late to send");
         }
     }
 
@@ -104,7 +104,7 @@ impl Driver {
                 self.finish(protocol, request_id, |_| Ok(response));
             }
             Event::OutboundFailure { peer, request_id, error, .. } => {
-                let broken = is_broken(match &error {
+                let malformed = is_malformed(match &error {
                     OutboundFailure::Io(error) => Some(error),
                     _ => None,
                 });
@@ -113,8 +113,8 @@ impl Driver {
                     OutboundFailure::Timeout => Err(RequestError::Timeout { peer }),
                     error => Err(RequestError::Failed { peer, reason: error.to_string() }),
                 });
-                if timeout || broken {
-                    self.punish(peer, if broken { Offence::Invalid } else { Offence::NoAnswer });
+                if timeout || malformed {
+                    self.penalize(peer, if malformed { Offense::Invalid } else { Offense::NoResponse });
                 }
             }
             Event::InboundFailure { peer, request_id, error, .. } => {
@@ -138,21 +138,21 @@ impl Driver {
     ) {
         let Some(data) = data else {
             count_request(protocol.name(), "malformed");
-            self.punish(peer, Offence::Invalid);
+            self.penalize(peer, Offense::Invalid);
             return;
         };
         let now = Instant::now();
         let wire = protocol.wire();
-        // Before the handshake nobody is served; the channel is dropped, and the peer learns that there is no answer.
+        // Requests are not served before the handshake. Dropping the channel makes the request fail for the peer.
         let Some(known) = self.peers.get_mut(&peer).filter(|known| known.status.is_some()) else { return };
         if !known.admit_request(wire, now) {
             count_request(wire.name, "flood");
-            self.punish(peer, Offence::Flood);
+            self.penalize(peer, Offense::Flood);
             return;
         }
         let Some(commands) = self.commands.responses.upgrade() else { return };
-        let is_stranger = !self.swarm.behaviour().gate.is_protected(&peer);
-        if !self.in_flight.admit(protocol, id, (peer, is_stranger)) {
+        let is_untrusted = !self.swarm.behaviour().gate.is_protected(&peer);
+        if !self.in_flight.admit(protocol, id, peer, is_untrusted) {
             count_request(wire.name, "busy");
             return;
         }
@@ -167,25 +167,25 @@ impl Driver {
         id: OutboundRequestId,
         result: impl FnOnce(PeerId) -> Result<Bytes, RequestError>,
     ) {
-        let Some(PendingRequest { peer, answer }) = self.pending.remove(&(protocol, id)) else { return };
+        let Some(PendingRequest { peer, reply }) = self.pending.remove(&(protocol, id)) else { return };
         if let Some(known) = self.peers.get_mut(&peer) {
             known.requests_out = known.requests_out.saturating_sub(1);
         }
         let result = result(peer);
-        count_request(protocol.name(), if result.is_ok() { "answered" } else { "failed" });
-        // Whoever asked may be gone.
-        let _ = answer.send(result);
+        count_request(protocol.name(), if result.is_ok() { "succeeded" } else { "failed" });
+        // The caller may have dropped its receiver.
+        let _ = reply.send(result);
     }
 }
 
-/// A request that was not answered: by this node in time, or to a peer that was gone.
+/// Records an inbound request that timed out or whose sender disconnected.
 pub(super) fn on_inbound_failure(protocol: &'static str, peer: PeerId, error: &InboundFailure) {
-    count_request(protocol, "unanswered");
-    debug!(%peer, protocol, %error, "a request is not answered");
+    count_request(protocol, "inbound-failed");
+    debug!(%peer, protocol, %error, "inbound request failed");
 }
 
-/// Whether bytes came that are no frame of the protocol.
-pub(super) fn is_broken(error: Option<&io::Error>) -> bool {
+/// Returns whether an error was caused by a malformed frame.
+pub(super) fn is_malformed(error: Option<&io::Error>) -> bool {
     error.is_some_and(|error| error.kind() == io::ErrorKind::InvalidData)
 }
 
@@ -194,18 +194,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_leave_half_of_the_places_to_validators() {
-        let mut places = InFlight::<usize>::default();
-        let ask = |places: &mut InFlight<usize>, id: usize, is_stranger| {
-            places.admit(Protocol::Sync, id, (PeerId::random(), is_stranger))
+    fn untrusted_peers_get_half_of_the_slots() {
+        let mut slots = InFlight::<usize>::default();
+        let try_admit = |slots: &mut InFlight<usize>, id: usize, is_untrusted| {
+            slots.admit(Protocol::Sync, id, PeerId::random(), is_untrusted)
         };
         for id in 0..limits::REQUESTS_IN_MAX {
-            assert_eq!(ask(&mut places, id, true), id < limits::REQUESTS_OF_STRANGERS_MAX, "{id}");
+            assert_eq!(try_admit(&mut slots, id, true), id < limits::UNTRUSTED_REQUESTS_MAX, "{id}");
         }
-        for id in limits::REQUESTS_OF_STRANGERS_MAX..=limits::REQUESTS_IN_MAX {
-            assert_eq!(ask(&mut places, id, false), id < limits::REQUESTS_IN_MAX, "{id}");
+        for id in limits::UNTRUSTED_REQUESTS_MAX..=limits::REQUESTS_IN_MAX {
+            assert_eq!(try_admit(&mut slots, id, false), id < limits::REQUESTS_IN_MAX, "{id}");
         }
-        places.finish(Protocol::Sync, 0);
-        assert!(ask(&mut places, 0, true));
+        slots.finish(Protocol::Sync, 0);
+        assert!(try_admit(&mut slots, 0, true));
     }
 }

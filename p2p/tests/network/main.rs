@@ -1,6 +1,6 @@
-//! Networks over the loopback interface: of nodes that mean well, and of some that do not.
+//! Integration tests with honest and malicious peers on the loopback interface.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod hostile;
 mod loopback;
 mod node;
-mod stranger;
+mod raw_peer;

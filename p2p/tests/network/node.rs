@@ -1,34 +1,34 @@
-//! Nodes on the loopback interface, and waiting for what they see.
+//! Test nodes on the loopback interface, and helpers that wait for their events.
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
-    ChainIdentity, GossipMessage, Head, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerId,
-    Topic, Verdict,
+    ChainIdentity, GossipMessage, Multiaddr, NetworkConfig, NetworkEvent, NetworkEvents, NetworkHandle, PeerHead,
+    PeerId, Topic, Verdict,
 };
 use std::{future::Future, net::Ipv4Addr, path::Path, time::Duration};
 use tempfile::TempDir;
 
-/// Nothing here takes that long unless it never happens; the machine may be busy with other things.
-const PATIENCE: Duration = Duration::from_secs(40);
+/// The timeout for all waits. It is generous because the machine may be under load.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 pub const CHAIN_ID: u64 = 7101;
 pub const GENESIS: B256 = B256::repeat_byte(7);
 
-/// A running network with its consumer's end.
-pub struct Node {
+/// A running network and its event receiver.
+pub struct TestNode {
     pub handle: NetworkHandle,
     pub events: NetworkEvents,
-    pub folder: TempDir,
+    pub directory: TempDir,
 }
 
-/// The settings of a node in that folder: any port of the loopback interface, no discovery.
-pub fn config(folder: &Path) -> NetworkConfig {
+/// Returns the configuration of a node in `directory`, with any free loopback port and no discovery.
+pub fn config(directory: &Path) -> NetworkConfig {
     NetworkConfig {
         addr: Ipv4Addr::LOCALHOST.into(),
         port: 0,
         discovery: false,
-        address_book: Some(folder.join("peers")),
-        ..NetworkConfig::new(folder.join("nodekey"))
+        address_book: Some(directory.join("peers")),
+        ..NetworkConfig::new(directory.join("nodekey"))
     }
 }
 
@@ -36,28 +36,28 @@ pub fn chain(genesis: B256) -> ChainIdentity {
     ChainIdentity::with_forks(CHAIN_ID, genesis, 0, [])
 }
 
-impl Node {
+impl TestNode {
     pub async fn start() -> Self {
         Self::with(|_| {}).await
     }
 
     pub async fn with(change: impl FnOnce(&mut NetworkConfig)) -> Self {
-        Self::again(tempfile::tempdir().unwrap(), change).await
+        Self::start_in(tempfile::tempdir().unwrap(), change).await
     }
 
-    /// Starts in a folder that was used before, or not.
-    pub async fn again(folder: TempDir, change: impl FnOnce(&mut NetworkConfig)) -> Self {
-        let mut config = config(folder.path());
+    /// Starts a node in a new or previously used directory.
+    pub async fn start_in(directory: TempDir, change: impl FnOnce(&mut NetworkConfig)) -> Self {
+        let mut config = config(directory.path());
         change(&mut config);
-        let (handle, events) = pervade_p2p::start(config, chain(GENESIS), Head::default()).unwrap();
-        let node = Self { handle, events, folder };
+        let (handle, events) = pervade_p2p::start(config, chain(GENESIS), PeerHead::default()).unwrap();
+        let node = Self { handle, events, directory };
         eventually("listening on TCP and QUIC", || async { node.handle.listen_addresses().len() >= 2 }).await;
         node
     }
 
     pub async fn stop(self) -> TempDir {
         self.handle.shutdown().await;
-        self.folder
+        self.directory
     }
 
     pub fn id(&self) -> PeerId {
@@ -81,7 +81,7 @@ impl Node {
         self.tcp().to_string().split('/').nth(4).unwrap().parse().unwrap()
     }
 
-    /// Connects, and waits until both know it.
+    /// Connects to `other` and waits until both sides report the connection.
     pub async fn connect(&mut self, other: &mut Self) {
         self.handle.add_peer(other.tcp()).await.unwrap();
         self.wait_connected(other.id()).await;
@@ -95,16 +95,16 @@ impl Node {
     }
 
     pub async fn wait_disconnected(&mut self, peer: PeerId) {
-        let gone =
+        let disconnected =
             |event: &NetworkEvent| matches!(event, NetworkEvent::PeerDisconnected { peer: other } if *other == peer);
-        self.wait("a peer disconnects", gone).await;
+        self.wait("a peer disconnects", disconnected).await;
     }
 
-    /// The next event of a kind; others before it are dropped.
+    /// Returns the next event that matches `wanted`, dropping the events before it.
     pub async fn wait(&mut self, what: &str, wanted: impl Fn(&NetworkEvent) -> bool) -> NetworkEvent {
         let next = async {
             loop {
-                let event = self.events.recv().await.expect("the network runs");
+                let event = self.events.recv().await.expect("the network is running");
                 if wanted(&event) {
                     return event;
                 }
@@ -113,7 +113,7 @@ impl Node {
         within(what, next).await
     }
 
-    /// The next message, with its verdict given.
+    /// Returns the next gossip message, after reporting `verdict` for it.
     pub async fn message(&mut self, verdict: Verdict) -> GossipMessage {
         let event = self.wait("a message", |event| matches!(event, NetworkEvent::Message(_))).await;
         let NetworkEvent::Message(message) = event else { unreachable!() };
@@ -125,33 +125,33 @@ impl Node {
         self.handle.publish(topic, data.into()).await.unwrap();
     }
 
-    /// Peers need to know each other's topics before anything is said, and are told of each by itself: repeats `data` until the other
-    /// has heard something of this one.
-    pub async fn publish_until_heard(&self, topic: Topic, data: &'static [u8], other: &mut Self) -> GossipMessage {
-        let mut again = tokio::time::interval(Duration::from_millis(100));
-        let heard = async {
+    /// Publishes `data` repeatedly until `other` receives a message on this topic. Each subscription takes a moment to
+    /// propagate after connecting.
+    pub async fn publish_until_received(&self, topic: Topic, data: &'static [u8], other: &mut Self) -> GossipMessage {
+        let mut ticker = tokio::time::interval(Duration::from_millis(100));
+        let received = async {
             loop {
                 tokio::select! {
-                    _ = again.tick() => self.publish(topic, data).await,
+                    _ = ticker.tick() => self.publish(topic, data).await,
                     message = other.message(Verdict::Accept) => if message.topic == topic { return message },
                 }
             }
         };
-        within("the first message", heard).await
+        within("the first message", received).await
     }
 }
 
-/// The future's result; panics if it takes too long.
+/// Awaits a future, and panics if it times out.
 pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("never: {what}"))
+    tokio::time::timeout(WAIT_TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
-/// Waits until something holds.
-pub async fn eventually<F: Future<Output = bool>>(what: &str, holds: impl Fn() -> F) {
-    let mut again = tokio::time::interval(Duration::from_millis(20));
+/// Polls until a condition is true.
+pub async fn eventually<F: Future<Output = bool>>(what: &str, condition: impl Fn() -> F) {
+    let mut ticker = tokio::time::interval(Duration::from_millis(20));
     within(what, async {
-        while !holds().await {
-            again.tick().await;
+        while !condition().await {
+            ticker.tick().await;
         }
     })
     .await;

@@ -1,40 +1,42 @@
-//! Entries of a series that stand together, packed.
+//! Encodes consecutive entries of a series as one chunk.
 //!
 //! ```text
-//! first entry   time 6 bytes             length  value
-//! others        time since the one before, length  value
+//! first entry     time (6 bytes)                 length  value
+//! other entries   time since the previous entry  length  value
 //! ```
 //!
-//! Lengths and differences of times are variable (LEB128: seven bits a byte, the lowest first, the highest bit of a byte says
-//! that another one follows). One byte 0 is a chunk without entries.
+//! Lengths and time differences are encoded as unsigned LEB128. An empty chunk is a single zero byte.
 use super::{Result, limit_exceeded};
 use crate::{Frame, PrecompileError, prices};
 use alloy_primitives::Bytes;
 use pervade_chainspec::params::DATABASE_VALUE_BYTES_MAX;
+use pervade_contracts::IPrecompile::Limit;
 
-/// Bytes of a time: enough until the year 10,889.
+/// The size of a timestamp in bytes, which lasts until the year 10889.
 const TIME_BYTES: usize = 6;
-/// Latest time of an entry, Unix milliseconds.
+/// The latest time of an entry in Unix milliseconds.
 pub(super) const TIME_MAX: u64 = (1 << (8 * TIME_BYTES)) - 1;
-/// A chunk that would be longer begins another one where it can, bytes. Each entry writes its chunk anew, so long ones make
-/// appending dear; each chunk has a slot, so short ones do, too.
+/// The size in bytes above which a chunk is split where possible.
+///
+/// Every append rewrites its chunk, and every chunk needs a slot, so both larger and smaller chunks would make
+/// appending more expensive.
 pub(super) const CHUNK_BYTES: usize = 160;
-/// What entries between two others may come to, bytes: content of a node's limits, with room for the longest value.
+/// The maximum size in bytes of a chunk that cannot be split. It is large enough for the largest value.
 const CHUNK_BYTES_MAX: usize = DATABASE_VALUE_BYTES_MAX + 64;
 
-/// A value and its time, Unix milliseconds.
-pub(super) type Entry = (u64, Bytes);
+/// A time in Unix milliseconds and a value.
+pub(super) type SeriesEntry = (u64, Bytes);
 
-/// About what an entry takes, bytes.
-pub(super) fn entry_bytes((_, value): &Entry) -> usize {
+/// Returns the approximate encoded size of an entry in bytes.
+pub(super) fn entry_bytes((_, value): &SeriesEntry) -> usize {
     value.len().saturating_add(5)
 }
 
-/// Packs entries, which are in order.
+/// Encodes entries that are sorted by time.
 ///
 /// # Errors
-/// `LimitExceeded`: more than a chunk can have.
-pub(super) fn encode(frame: &mut Frame<'_>, entries: &[Entry]) -> Result<Vec<u8>> {
+/// Reverts with `LimitExceeded` if the chunk is too large.
+pub(super) fn encode(frame: &mut Frame<'_>, entries: &[SeriesEntry]) -> Result<Vec<u8>> {
     charge_entries(frame, entries.len())?;
     let mut bytes = Vec::new();
     let mut before = None;
@@ -51,16 +53,16 @@ pub(super) fn encode(frame: &mut Frame<'_>, entries: &[Entry]) -> Result<Vec<u8>
         bytes.push(0);
     }
     if bytes.len() > CHUNK_BYTES_MAX {
-        return Err(limit_exceeded("bytes of entries that came between two others", CHUNK_BYTES_MAX));
+        return Err(limit_exceeded(Limit::ChunkBytes, CHUNK_BYTES_MAX));
     }
     Ok(bytes)
 }
 
-/// Unpacks entries.
-pub(super) fn decode(frame: &mut Frame<'_>, bytes: &Bytes) -> Result<Vec<Entry>> {
+/// Decodes the entries of a chunk.
+pub(super) fn decode(frame: &mut Frame<'_>, bytes: &Bytes) -> Result<Vec<SeriesEntry>> {
     frame.charge_words(bytes.len(), prices::ABI_WORD_GAS)?;
     let mut entries = Vec::new();
-    let mut reader = Reader { bytes, at: 0 };
+    let mut reader = ChunkReader { bytes, at: 0 };
     if bytes.len() <= TIME_BYTES {
         return Ok(entries);
     }
@@ -77,7 +79,7 @@ pub(super) fn decode(frame: &mut Frame<'_>, bytes: &Bytes) -> Result<Vec<Entry>>
     }
 }
 
-/// An entry costs what a word of ABI data does, each time that it is packed or unpacked.
+/// Charges the price of one ABI word for each entry that is encoded or decoded.
 fn charge_entries(frame: &mut Frame<'_>, count: usize) -> Result<()> {
     frame.charge(u64::try_from(count).unwrap_or(u64::MAX).saturating_mul(prices::ABI_WORD_GAS))
 }
@@ -90,14 +92,14 @@ fn write_number(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(u8::try_from(number).unwrap_or_default());
 }
 
-struct Reader<'a> {
+struct ChunkReader<'a> {
     bytes: &'a Bytes,
     at: usize,
 }
 
-impl Reader<'_> {
+impl ChunkReader<'_> {
     fn take(&mut self, length: usize) -> Result<Bytes> {
-        let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len()).ok_or_else(unreadable)?;
+        let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len()).ok_or_else(corrupt_chunk)?;
         let taken = self.bytes.slice(self.at..end);
         self.at = end;
         Ok(taken)
@@ -112,10 +114,10 @@ impl Reader<'_> {
                 return Ok(number);
             }
         }
-        Err(unreadable())
+        Err(corrupt_chunk())
     }
 }
 
-fn unreadable() -> PrecompileError {
-    PrecompileError::reason("a series cannot be read")
+fn corrupt_chunk() -> PrecompileError {
+    PrecompileError::internal("a chunk of the series is corrupt")
 }

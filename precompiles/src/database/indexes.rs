@@ -1,14 +1,14 @@
-//! Indexes: rows by what bytes of their values say.
+//! Secondary indexes, which find rows by a field of their value.
 //!
 //! ```text
-//! indexes of a table   8 times 32 bits, from the lowest: 0-15 offset, 16-23 length, 24-25 kind, from 1
-//! Equal                the rows with a value: numbers in order (ordered_set.rs)
-//! Unique               the row with a value: its number
-//! Sorted               as Equal, and the values that rows have, in order
+//! indexes of a table   8 entries of 32 bits, lowest first: bits 0-15 offset, 16-23 length, 24-25 kind + 1
+//! Equal                for each value, the ordered set of row numbers (ordered_set.rs)
+//! Unique               for each value, the row number
+//! Sorted               like Equal, plus the ordered set of values in use
 //! ```
 //!
-//! A cursor of a sorted index is bits 0-31 the row's number, or 0 for the first of its value, 32-95 the value, 96 set; that of
-//! another one is the row's number.
+//! The cursor of a sorted index holds the row number in bits 0-31 (0 for the first row with the value) and the value in
+//! bits 32-95, and has bit 96 set. The cursor of any other index is the row number.
 use super::{
     IContractDatabase, Result, load,
     ordered_set::OrderedSet,
@@ -24,14 +24,15 @@ use crate::{
 use IContractDatabase::IndexKind;
 use alloy_primitives::U256;
 use pervade_chainspec::params::DATABASE_INDEXES_MAX;
+use pervade_contracts::IPrecompile::Limit;
 
 const OFFSET: Field = Field::new(0, 16);
 const LENGTH: Field = Field::new(16, 8);
 const KIND: Field = Field::new(24, 2);
-/// Bits of an index in a table's slot.
+/// The number of bits that one index declaration occupies in the table's slot.
 const INDEX_BITS: usize = 32;
 
-/// Bytes that a sorted index orders by.
+/// The maximum size in bytes of the field of a sorted index.
 const SORTED_BYTES_MAX: u8 = 8;
 const SORTED_LEVELS: u32 = 8;
 
@@ -42,7 +43,7 @@ const CURSOR_SET: Field = Field::new(96, 1);
 /// The indexes of a table.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Indexes {
-    /// Of the table.
+    /// The table's base slot.
     slot: U256,
     word: U256,
 }
@@ -59,27 +60,27 @@ impl Indexes {
         Ok(Self { slot: table, word: load(frame, slots::offset(table, 1))? })
     }
 
-    /// Says which a table has.
+    /// Stores the index declarations of a table.
     pub(super) fn declare(frame: &mut Frame<'_>, table: U256, indexes: &[IContractDatabase::Index]) -> Result<()> {
         let mut word = U256::ZERO;
         for index in indexes.iter().rev() {
             Span::new(U256::from(index.offset), U256::from(index.length))?;
             if index.kind == IndexKind::Sorted && index.length > SORTED_BYTES_MAX {
-                return Err(super::limit_exceeded("bytes of a sorted index", SORTED_BYTES_MAX.into()));
+                return Err(super::limit_exceeded(Limit::SortedIndexBytes, SORTED_BYTES_MAX));
             }
-            let about = LENGTH.set_u64(OFFSET.set_u64(U256::ZERO, index.offset.into()), index.length.into());
+            let packed = LENGTH.set_u64(OFFSET.set_u64(U256::ZERO, index.offset.into()), index.length.into());
             let kind = u64::from(index.kind as u8).saturating_add(1);
-            word = word.wrapping_shl(INDEX_BITS) | KIND.set_u64(about, kind);
+            word = word.wrapping_shl(INDEX_BITS) | KIND.set_u64(packed, kind);
         }
         store(frame, slots::offset(table, 1), word)
     }
 
     fn all(self) -> impl Iterator<Item = Index> {
-        (0..DATABASE_INDEXES_MAX).map_while(move |place| self.get(place))
+        (0..DATABASE_INDEXES_MAX).map_while(move |position| self.get(position))
     }
 
-    fn get(self, place: usize) -> Option<Index> {
-        let word = self.word.wrapping_shr(place.saturating_mul(INDEX_BITS));
+    fn get(self, position: usize) -> Option<Index> {
+        let word = self.word.wrapping_shr(position.saturating_mul(INDEX_BITS));
         let kind = match KIND.get_u64(word) {
             1 => IndexKind::Equal,
             2 => IndexKind::Unique,
@@ -87,10 +88,10 @@ impl Indexes {
             _ => return None,
         };
         let field = Span::new(OFFSET.get(word), LENGTH.get(word)).ok()?;
-        Some(Index { number: U256::from(place), field, kind })
+        Some(Index { number: U256::from(position), field, kind })
     }
 
-    /// As they were declared.
+    /// Returns the indexes as they were declared.
     pub(super) fn to_abi(self) -> Vec<IContractDatabase::Index> {
         let abi = |index: Index| IContractDatabase::Index {
             kind: index.kind,
@@ -100,27 +101,28 @@ impl Indexes {
         self.all().map(abi).collect()
     }
 
-    /// Whether one is about some of these bytes.
-    pub(super) fn are_about(self, field: Span) -> bool {
+    /// Returns whether any index overlaps `field`.
+    pub(super) fn overlap(self, field: Span) -> bool {
         self.all().any(|index| index.field.overlaps(field))
     }
 
-    /// How many bytes of a value must be known to follow a change of some of them; `None`: no index is about these.
+    /// Returns how many leading bytes of a row are needed to update the indexes after `change`, or `None` if no index
+    /// overlaps it.
     pub(super) fn bytes_needed(self, change: Span) -> Option<usize> {
-        let about = self.all().filter(|index| index.field.overlaps(change));
-        about.map(|index| index.field.end().max(change.end())).max()
+        let overlapping = self.all().filter(|index| index.field.overlaps(change));
+        overlapping.map(|index| index.field.end().max(change.end())).max()
     }
 
-    /// Takes a new row in.
+    /// Adds a new row to all indexes.
     pub(super) fn insert(self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
         for index in self.all() {
             let value = index.value(value)?;
-            self.enter(frame, index, row, value)?;
+            self.add_entry(frame, index, row, value)?;
         }
         Ok(())
     }
 
-    /// Follows a row from one value to another that differs in these bytes only.
+    /// Updates the indexes for a row whose value changed only within `change`.
     pub(super) fn change(
         self,
         frame: &mut Frame<'_>,
@@ -131,23 +133,23 @@ impl Indexes {
         for index in self.all().filter(|index| index.field.overlaps(change)) {
             let (before, after) = (index.value(before)?, index.value(after)?);
             if before != after {
-                self.leave(frame, index, row, before)?;
-                self.enter(frame, index, row, after)?;
+                self.remove_entry(frame, index, row, before)?;
+                self.add_entry(frame, index, row, after)?;
             }
         }
         Ok(())
     }
 
-    /// Lets a row go.
+    /// Removes a row from all indexes.
     pub(super) fn remove(self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
         for index in self.all() {
             let value = index.value(value)?;
-            self.leave(frame, index, row, value)?;
+            self.remove_entry(frame, index, row, value)?;
         }
         Ok(())
     }
 
-    fn enter(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
+    fn add_entry(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
         let slot = self.value_slot(frame, index, value)?;
         if index.kind == IndexKind::Unique {
             if !load(frame, slot)?.is_zero() {
@@ -163,7 +165,7 @@ impl Indexes {
         Ok(())
     }
 
-    fn leave(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
+    fn remove_entry(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
         let slot = self.value_slot(frame, index, value)?;
         if index.kind == IndexKind::Unique {
             return store(frame, slot, U256::ZERO);
@@ -186,24 +188,26 @@ impl Indexes {
         Ok(OrderedSet::empty(slot, SORTED_LEVELS))
     }
 
-    /// Numbers of the rows whose bytes say something from one value to another, by value and then by number, and the cursor
-    /// of the next page: 0 at the end. `last` is the table's last number.
+    /// Returns the numbers of the rows whose field lies in the inclusive range, and the cursor of the next page (0 at
+    /// the end).
+    ///
+    /// Rows are sorted by value and then by number. `last` is the table's highest row number.
     ///
     /// # Errors
-    /// `UnknownIndex`; a range of an index that is not sorted.
+    /// Reverts with `UnknownIndex`, or with `IndexNotSorted` for a range query on another kind of index.
     pub(super) fn find(
         self,
         frame: &mut Frame<'_>,
-        place: u8,
+        position: u8,
         (from, to): (U256, U256),
         last: u64,
         page: Page,
     ) -> Result<(Vec<u64>, U256)> {
-        let unknown = || PrecompileError::custom(&IContractDatabase::UnknownIndex { index: place });
-        let index = self.get(place.into()).ok_or_else(unknown)?;
+        let unknown = || PrecompileError::custom(&IContractDatabase::UnknownIndex { index: position });
+        let index = self.get(position.into()).ok_or_else(unknown)?;
         if index.kind != IndexKind::Sorted {
             if from != to {
-                return Err(PrecompileError::reason("only a sorted index has ranges"));
+                return Err(PrecompileError::custom(&IContractDatabase::IndexNotSorted { index: position }));
             }
             return self.find_equal(frame, index, from, last, page);
         }
@@ -221,7 +225,8 @@ impl Indexes {
             if rows.len() == entries {
                 return Ok((rows, cursor_at(U256::ZERO)));
             }
-            // A cursor says where to go on among the rows of its own value, if it still has some.
+            // The row number in a cursor applies only to the cursor's own value, whose rows may have been removed
+            // since.
             let cursor = if value == known { CURSOR_NUMBER.get(page.cursor) } else { U256::ZERO };
             let limit = U256::from(entries.saturating_sub(rows.len()));
             let page = Page { cursor, limit, ..page };
@@ -265,12 +270,12 @@ impl Indexes {
 }
 
 impl Index {
-    /// What a row's value says.
+    /// Returns the indexed field of a row.
     ///
     /// # Errors
-    /// `InvalidField`: it ends before.
+    /// Reverts with `InvalidField` if the row is too short.
     fn value(self, value: &[u8]) -> Result<U256> {
-        self.field.of(value).ok_or_else(|| self.field.invalid())
+        self.field.read(value).ok_or_else(|| self.field.invalid())
     }
 }
 

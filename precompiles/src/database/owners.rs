@@ -1,19 +1,20 @@
-//! Whose a database is, and who else may write.
+//! The ownership of databases and the write access of other accounts.
 //!
 //! ```text
-//! Database  +0 bits 0-159 owner, 160-191 term: how often it changed hands, 192-199 what events say, 200 it is open
-//!           +1 the account that it is offered to
+//! Database  +0 bits 0-159 owner, 160-191 term (number of ownership transfers), 192-199 event level, 200 exists
+//!           +1 the account to which ownership is offered
 //!           +2 mapping(uint256 term => Writer[])
-//!           +3 mapping(bytes32 writer => uint256)   place in that list, from 1;
+//!           +3 mapping(bytes32 writer => uint256)   position in that list, starting at 1;
 //!              writer: keccak256(abi.encode(uint256 term, bytes32 table, address account))
 //! Writer    +0 address account   +1 bytes32 table
 //! ```
 //!
-//! An owner hands a database over by an offer that the other side accepts. Writers belong to a term, so a new owner
-//! begins with none of the old ones.
+//! Ownership is transferred in two steps: the owner makes an offer, and the recipient accepts it. Writers belong to a
+//! term, so a new owner starts without writers.
 use super::{DATABASES, IContractDatabase, Result, emit, load, page_entries, store};
 use crate::{
     Frame, PrecompileError,
+    error::not_authorized,
     slots::{self, Field},
 };
 use IContractDatabase::Events;
@@ -25,7 +26,7 @@ const TERM: Field = Field::new(160, 32);
 const EVENTS: Field = Field::new(192, 8);
 const OPEN: Field = Field::new(200, 1);
 
-/// An open database.
+/// An existing database.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Database {
     pub(super) id: B256,
@@ -45,32 +46,32 @@ impl Database {
         Self::find(frame, id)?.ok_or_else(unknown)
     }
 
-    /// A database of the caller's.
+    /// Loads a database that the caller owns.
     ///
     /// # Errors
-    /// `UnknownDatabase`; `NotAuthorized` if it is another's.
+    /// Reverts with `UnknownDatabase`, or with `NotAuthorized` if another account owns it.
     pub(super) fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Self> {
         let database = Self::load(frame, id)?;
         if database.owner() != frame.call().caller {
-            return Err(not_authorized(frame));
+            return Err(not_authorized(frame.call().caller));
         }
         Ok(database)
     }
 
-    /// A database into whose table or series of this name the caller may write.
+    /// Loads a database in which the caller may write the table or series with this name.
     ///
     /// # Errors
-    /// `UnknownDatabase`; `NotAuthorized`.
+    /// Reverts with `UnknownDatabase` or `NotAuthorized`.
     pub(super) fn writable(frame: &mut Frame<'_>, id: B256, table: B256) -> Result<Self> {
         let database = Self::load(frame, id)?;
         let caller = frame.call().caller;
-        if !database.may_write(frame, table, caller)? {
-            return Err(not_authorized(frame));
+        if !database.can_write(frame, table, caller)? {
+            return Err(not_authorized(frame.call().caller));
         }
         Ok(database)
     }
 
-    /// What its events say.
+    /// Returns the level of detail of the database's events.
     pub(super) fn events(&self) -> Events {
         Events::try_from(EVENTS.get(self.head).byte(0)).unwrap_or(Events::Keys)
     }
@@ -79,34 +80,30 @@ impl Database {
         OWNER.get_address(self.head)
     }
 
-    fn may_write(&self, frame: &mut Frame<'_>, table: B256, account: Address) -> Result<bool> {
+    fn can_write(&self, frame: &mut Frame<'_>, table: B256, account: Address) -> Result<bool> {
         if self.owner() == account {
             return Ok(true);
         }
-        let place = self.place_slot(frame, table, account)?;
-        Ok(!load(frame, place)?.is_zero())
+        let position = self.position_slot(frame, table, account)?;
+        Ok(!load(frame, position)?.is_zero())
     }
 
     fn term(&self) -> U256 {
         TERM.get(self.head)
     }
 
-    /// Slot of the list of this term's writers.
+    /// Returns the slot of the current term's list of writers.
     fn list(&self, frame: &mut Frame<'_>) -> Result<U256> {
         frame.mapping_of(slots::offset(self.slot, 2), self.term())
     }
 
-    fn place_slot(&self, frame: &mut Frame<'_>, table: B256, account: Address) -> Result<U256> {
+    fn position_slot(&self, frame: &mut Frame<'_>, table: B256, account: Address) -> Result<U256> {
         let writer = frame.keccak(&(self.term(), table, account).abi_encode())?;
         frame.mapping(slots::offset(self.slot, 3), writer)
     }
 }
 
-fn not_authorized(frame: &Frame<'_>) -> PrecompileError {
-    PrecompileError::custom(&IContractDatabase::NotAuthorized { caller: frame.call().caller })
-}
-
-/// Opens a database of the caller's.
+/// Creates a database that the caller owns.
 pub(super) fn open(frame: &mut Frame<'_>, call: IContractDatabase::openCall) -> Result<B256> {
     let owner = frame.call().caller;
     let id = frame.keccak(&(owner, call.salt).abi_encode())?;
@@ -119,12 +116,12 @@ pub(super) fn open(frame: &mut Frame<'_>, call: IContractDatabase::openCall) -> 
     Ok(id)
 }
 
-/// Answers whose a database is; 0 if nobody opened it.
+/// Returns the owner of a database, or the zero address if it does not exist.
 pub(super) fn owner_of(frame: &mut Frame<'_>, call: IContractDatabase::ownerOfCall) -> Result<Address> {
     Ok(Database::find(frame, call.database)?.map_or(Address::ZERO, |database| database.owner()))
 }
 
-/// Offers a database to another account; 0 takes the offer back.
+/// Offers ownership to another account. The zero address withdraws the offer.
 pub(super) fn offer(
     frame: &mut Frame<'_>,
     call: IContractDatabase::offerCall,
@@ -135,7 +132,8 @@ pub(super) fn offer(
     Ok(IContractDatabase::offerReturn {})
 }
 
-/// Takes a database that is offered to the caller. Whoever wrote by the word of the owner before writes no more.
+/// Transfers ownership to the caller, to whom it must have been offered. The previous owner's writers lose their
+/// access.
 pub(super) fn accept(
     frame: &mut Frame<'_>,
     call: IContractDatabase::acceptCall,
@@ -144,7 +142,7 @@ pub(super) fn accept(
     let offered = slots::offset(database.slot, 1);
     let (owner, to) = (frame.call().caller, load(frame, offered)?);
     if to.is_zero() || to != slots::address_word(owner) {
-        return Err(not_authorized(frame));
+        return Err(not_authorized(frame.call().caller));
     }
     store(frame, offered, U256::ZERO)?;
     let head = TERM.set(OWNER.set_address(database.head, owner), database.term().saturating_add(U256::ONE));
@@ -153,7 +151,7 @@ pub(super) fn accept(
     Ok(IContractDatabase::acceptReturn {})
 }
 
-/// Says what events tell of changes from now on.
+/// Sets the level of detail of the database's events.
 pub(super) fn set_events(
     frame: &mut Frame<'_>,
     call: IContractDatabase::setEventsCall,
@@ -164,48 +162,48 @@ pub(super) fn set_events(
     Ok(IContractDatabase::setEventsReturn {})
 }
 
-/// Lets an account write into one table or series, or lets it no more.
+/// Grants or revokes an account's write access to one table or series.
 pub(super) fn set_writer(
     frame: &mut Frame<'_>,
     call: IContractDatabase::setWriterCall,
 ) -> Result<IContractDatabase::setWriterReturn> {
-    let IContractDatabase::setWriterCall { database, table, account, writes } = call;
+    let IContractDatabase::setWriterCall { database, table, account, allowed } = call;
     let database = Database::owned(frame, database)?;
     let list = database.list(frame)?;
     let (first, count) = (frame.elements(list)?, load(frame, list)?);
-    let place_slot = database.place_slot(frame, table, account)?;
-    let place = load(frame, place_slot)?;
-    if writes && place.is_zero() {
+    let position_slot = database.position_slot(frame, table, account)?;
+    let position = load(frame, position_slot)?;
+    if allowed && position.is_zero() {
         write_element(frame, first, count, (slots::address_word(account), slots::word(table)))?;
-        store(frame, place_slot, count.saturating_add(U256::ONE))?;
+        store(frame, position_slot, count.saturating_add(U256::ONE))?;
         store(frame, list, count.saturating_add(U256::ONE))?;
     }
-    if !writes && !place.is_zero() {
-        // The last one moves into the gap.
+    if !allowed && !position.is_zero() {
+        // Move the last element into the gap.
         let last = count.saturating_sub(U256::ONE);
-        if place != count {
+        if position != count {
             let moved = read_element(frame, first, last)?;
-            write_element(frame, first, place.saturating_sub(U256::ONE), moved)?;
-            let of_moved = database.place_slot(frame, moved.1.into(), Address::from_word(moved.0.into()))?;
-            store(frame, of_moved, place)?;
+            write_element(frame, first, position.saturating_sub(U256::ONE), moved)?;
+            let moved_slot = database.position_slot(frame, moved.1.into(), Address::from_word(moved.0.into()))?;
+            store(frame, moved_slot, position)?;
         }
         write_element(frame, first, last, (U256::ZERO, U256::ZERO))?;
-        store(frame, place_slot, U256::ZERO)?;
+        store(frame, position_slot, U256::ZERO)?;
         store(frame, list, last)?;
     }
-    emit(frame, &IContractDatabase::WriterSet { database: database.id, table, account, writes })?;
+    emit(frame, &IContractDatabase::WriterSet { database: database.id, table, account, allowed })?;
     Ok(IContractDatabase::setWriterReturn {})
 }
 
-/// Answers whether an account may write into a table or series.
-pub(super) fn may_write(frame: &mut Frame<'_>, call: IContractDatabase::mayWriteCall) -> Result<bool> {
+/// Returns whether an account may write a table or series.
+pub(super) fn can_write(frame: &mut Frame<'_>, call: IContractDatabase::canWriteCall) -> Result<bool> {
     match Database::find(frame, call.database)? {
-        Some(database) => database.may_write(frame, call.table, call.account),
+        Some(database) => database.can_write(frame, call.table, call.account),
         None => Ok(false),
     }
 }
 
-/// Lists who may write beside the owner.
+/// Returns a page of the accounts with write access, excluding the owner.
 pub(super) fn writers(
     frame: &mut Frame<'_>,
     call: IContractDatabase::writersCall,
@@ -213,30 +211,30 @@ pub(super) fn writers(
     let database = Database::load(frame, call.database)?;
     let list = database.list(frame)?;
     let (first, count) = (frame.elements(list)?, load(frame, list)?);
-    let mut answer = IContractDatabase::writersReturn { accounts: Vec::new(), tables: Vec::new(), next: call.cursor };
-    while answer.next < count && answer.accounts.len() < page_entries(call.limit) {
-        let (account, table) = read_element(frame, first, answer.next)?;
-        answer.accounts.push(Address::from_word(account.into()));
-        answer.tables.push(table.into());
-        answer.next = answer.next.saturating_add(U256::ONE);
+    let mut page = IContractDatabase::writersReturn { accounts: Vec::new(), tables: Vec::new(), next: call.cursor };
+    while page.next < count && page.accounts.len() < page_entries(call.limit) {
+        let (account, table) = read_element(frame, first, page.next)?;
+        page.accounts.push(Address::from_word(account.into()));
+        page.tables.push(table.into());
+        page.next = page.next.saturating_add(U256::ONE);
     }
-    if answer.next >= count {
-        answer.next = U256::ZERO;
+    if page.next >= count {
+        page.next = U256::ZERO;
     }
-    Ok(answer)
+    Ok(page)
 }
 
-fn element(first: U256, place: U256) -> U256 {
-    first.wrapping_add(place.wrapping_shl(1))
+fn element(first: U256, position: U256) -> U256 {
+    first.wrapping_add(position.wrapping_shl(1))
 }
 
-fn read_element(frame: &mut Frame<'_>, first: U256, place: U256) -> Result<(U256, U256)> {
-    let slot = element(first, place);
+fn read_element(frame: &mut Frame<'_>, first: U256, position: U256) -> Result<(U256, U256)> {
+    let slot = element(first, position);
     Ok((load(frame, slot)?, load(frame, slots::offset(slot, 1))?))
 }
 
-fn write_element(frame: &mut Frame<'_>, first: U256, place: U256, (account, table): (U256, U256)) -> Result<()> {
-    let slot = element(first, place);
+fn write_element(frame: &mut Frame<'_>, first: U256, position: U256, (account, table): (U256, U256)) -> Result<()> {
+    let slot = element(first, position);
     store(frame, slot, account)?;
     store(frame, slots::offset(slot, 1), table)
 }

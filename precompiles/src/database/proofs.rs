@@ -1,33 +1,43 @@
-//! Data that proves itself: content by its identifier, attestation tokens under a policy.
-use super::{IContractDatabase, Result, limit_exceeded};
-use crate::{Frame, PrecompileError, work::GasMeter};
-use alloy_primitives::Bytes;
-use pervade_evidence::{ContentId, EvidenceError, Policy, verify_file};
+//! Verifies content against its identifier, and attestation tokens against a policy.
+use super::{IContractDatabase, Result};
+use crate::{Frame, PrecompileError, meter::GasMeter};
+use alloy_primitives::{Bytes, U256};
+use pervade_attestation::{AttestationError, ContentId, Policy, verify_file};
+use pervade_contracts::IPrecompile::{self, Limit};
 
-/// Reads a range of a file out of blocks, all of which are checked.
+/// Verifies all blocks and returns the requested range of the file.
 pub(super) fn verify_content(frame: &mut Frame<'_>, call: IContractDatabase::verifyContentCall) -> Result<Bytes> {
     let blocks: Vec<&[u8]> = call.blocks.iter().map(AsRef::as_ref).collect();
     let mut meter = GasMeter(frame);
     let data = ContentId::parse(&call.cid)
         .and_then(|id| verify_file(&id, call.offset, u64::from(call.length), &blocks, &mut meter));
-    data.map(Bytes::from).map_err(|error| refusal(error, &IContractDatabase::InvalidContent {}))
+    data.map(Bytes::from).map_err(|error| verification_revert(error, &IContractDatabase::InvalidContent {}))
 }
 
-/// Holds a token against a policy at the block's time, and gives its claims.
-pub(super) fn verify_evidence(frame: &mut Frame<'_>, call: IContractDatabase::verifyEvidenceCall) -> Result<Bytes> {
+/// Verifies a token against a policy at the block time, and returns its claims.
+pub(super) fn verify_attestation(
+    frame: &mut Frame<'_>,
+    call: IContractDatabase::verifyAttestationCall,
+) -> Result<Bytes> {
     let now_s = frame.call().block_timestamp;
     let mut meter = GasMeter(frame);
     let claims = Policy::parse(&call.policy, &mut meter)
         .and_then(|policy| policy.verify(&call.evidence, call.nonce.as_slice(), now_s, &mut meter));
-    let claims = claims.map_err(|error| refusal(error, &IContractDatabase::InvalidEvidence {}))?;
+    let claims = claims.map_err(|error| verification_revert(error, &IContractDatabase::InvalidAttestation {}))?;
     Ok(claims.encoded.into())
 }
 
-/// What a call answers for an error of the evidence crate: the interface's error, unless gas or a limit is the cause.
-pub(super) fn refusal<E: alloy_sol_types::SolError>(error: EvidenceError, invalid: &E) -> PrecompileError {
+/// Converts a verification error to the revert `invalid`, unless the cause is a limit or a lack of gas.
+pub(super) fn verification_revert<E: alloy_sol_types::SolError>(
+    error: AttestationError,
+    invalid: &E,
+) -> PrecompileError {
     match error {
-        EvidenceError::Exhausted(_) => PrecompileError::OutOfGas,
-        EvidenceError::Limit { what, max, .. } => limit_exceeded(what, max),
-        _ => PrecompileError::custom(invalid),
+        AttestationError::Exhausted(_) => PrecompileError::OutOfGas,
+        AttestationError::Limit { max, .. } => {
+            let exceeded = IPrecompile::LimitExceeded { limit: Limit::Attestation, maximum: U256::from(max) };
+            PrecompileError::with_diagnostic(&exceeded, error)
+        }
+        _ => PrecompileError::with_diagnostic(invalid, error),
     }
 }

@@ -1,27 +1,29 @@
-//! Providers: whose word makes data from outside genuine.
+//! Providers, which hold the keys or the policy that off-chain data is verified against.
 //!
 //! ```text
-//! Provider  +0 bits 0-159 owner, 160-167 kind, 168 there is one
+//! Provider  +0 bits 0-159 owner, 160-167 kind, 168 exists
 //!           +1 bytes32 thing
-//!           +2 hash of abi.encode(bytes[] keys, bytes policy), which is content
+//!           +2 hash of the blob abi.encode(bytes[] keys, bytes policy)
 //! ```
-use super::{IContractDatabase, PROVIDERS, Result, emit, limit_exceeded, load, proofs::refusal, store};
+use super::{IContractDatabase, PROVIDERS, Result, emit, limit_exceeded, load, proofs::verification_revert, store};
 use crate::{
-    Frame, PrecompileError, prices,
+    Frame, PrecompileError,
+    meter::GasMeter,
+    prices,
     slots::{self, Field},
-    work::GasMeter,
 };
-use IContractDatabase::ProviderKind;
+use IContractDatabase::{ProviderFault, ProviderKind};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::SolValue;
+use pervade_attestation::{Policy, PublicKey};
 use pervade_chainspec::params::DATABASE_PROVIDER_KEYS_MAX;
-use pervade_evidence::{Policy, PublicKey};
+use pervade_contracts::IPrecompile::Limit;
 
 const OWNER: Field = Field::new(0, 160);
 const KIND: Field = Field::new(160, 8);
 const PRESENT: Field = Field::new(168, 1);
 
-/// Sets a provider of the caller's, or changes its keys and policy.
+/// Creates a provider that the caller owns, or replaces its keys and policy.
 pub(super) fn set(frame: &mut Frame<'_>, call: IContractDatabase::setProviderCall) -> Result<B256> {
     check(frame, &call)?;
     let owner = frame.call().caller;
@@ -30,27 +32,27 @@ pub(super) fn set(frame: &mut Frame<'_>, call: IContractDatabase::setProviderCal
     let details = (call.keys, call.policy).abi_encode_params();
     frame.charge_words(details.len(), prices::ABI_WORD_GAS)?;
     let hash = frame.keep_content(details)?;
-    let about = KIND.set_u64(OWNER.set_address(U256::ZERO, owner), u64::from(call.kind as u8));
-    store(frame, slot, PRESENT.set_u64(about, 1))?;
+    let head = KIND.set_u64(OWNER.set_address(U256::ZERO, owner), u64::from(call.kind as u8));
+    store(frame, slot, PRESENT.set_u64(head, 1))?;
     store(frame, slots::offset(slot, 1), slots::word(call.thing))?;
     store(frame, slots::offset(slot, 2), slots::word(hash))?;
     emit(frame, &IContractDatabase::ProviderSet { provider, owner, kind: call.kind })?;
     Ok(provider)
 }
 
-/// Answers what a provider is.
-pub(super) fn of(
+/// Implements `providerOf`.
+pub(super) fn provider_of(
     frame: &mut Frame<'_>,
     call: IContractDatabase::providerOfCall,
 ) -> Result<IContractDatabase::providerOfReturn> {
     load_provider(frame, call.provider)
 }
 
-/// A provider as it is kept.
+/// Loads a provider.
 pub(super) fn load_provider(frame: &mut Frame<'_>, provider: B256) -> Result<IContractDatabase::providerOfReturn> {
     let slot = frame.mapping(PROVIDERS, provider)?;
-    let about = load(frame, slot)?;
-    if about.is_zero() {
+    let head = load(frame, slot)?;
+    if head.is_zero() {
         return Err(PrecompileError::custom(&IContractDatabase::UnknownProvider { provider }));
     }
     let thing = load(frame, slots::offset(slot, 1))?;
@@ -58,37 +60,41 @@ pub(super) fn load_provider(frame: &mut Frame<'_>, provider: B256) -> Result<ICo
     let details = frame.content(B256::from(hash))?;
     frame.charge_words(details.len(), prices::ABI_WORD_GAS)?;
     let (keys, policy) = <(Vec<Bytes>, Bytes)>::abi_decode_params(&details)
-        .map_err(|_| PrecompileError::reason("a provider's details cannot be read"))?;
-    let kind = ProviderKind::try_from(KIND.get(about).saturating_to::<u8>()).unwrap_or(ProviderKind::Content);
-    Ok(IContractDatabase::providerOfReturn { owner: OWNER.get_address(about), kind, thing: thing.into(), keys, policy })
+        .map_err(|_| PrecompileError::internal("the provider's stored keys and policy are corrupt"))?;
+    let kind = ProviderKind::try_from(KIND.get(head).saturating_to::<u8>()).unwrap_or(ProviderKind::Content);
+    Ok(IContractDatabase::providerOfReturn { owner: OWNER.get_address(head), kind, thing: thing.into(), keys, policy })
 }
 
-/// Keys that can be used where keys count, a policy that can be used where a policy counts, and neither elsewhere.
+/// Validates that a provider has usable keys or a usable policy if its kind needs them, and has none otherwise.
 fn check(frame: &mut Frame<'_>, call: &IContractDatabase::setProviderCall) -> Result<()> {
     let takes_keys = matches!(call.kind, ProviderKind::Signed | ProviderKind::Quorum);
     if call.keys.len() > DATABASE_PROVIDER_KEYS_MAX {
-        return Err(limit_exceeded("keys of a provider", DATABASE_PROVIDER_KEYS_MAX));
+        return Err(limit_exceeded(Limit::ProviderKeys, DATABASE_PROVIDER_KEYS_MAX));
     }
     if takes_keys == call.keys.is_empty() {
-        return Err(PrecompileError::reason("providers that sign need keys, others take none"));
+        return Err(invalid_provider(ProviderFault::Keys));
     }
     if (call.kind == ProviderKind::Attested) == call.policy.is_empty() {
-        return Err(PrecompileError::reason("providers that attest need a policy, others take none"));
+        return Err(invalid_provider(ProviderFault::Policy));
     }
-    let invalid = IContractDatabase::InvalidEvidence {};
+    let invalid = IContractDatabase::InvalidAttestation {};
     let mut keys = Vec::with_capacity(call.keys.len());
     for key in &call.keys {
         frame.charge(prices::KEY_GAS)?;
-        let key = PublicKey::from_cose(key).map_err(|error| refusal(error, &invalid))?;
-        // One signer must not count twice.
+        let key = PublicKey::from_cose(key).map_err(|error| verification_revert(error, &invalid))?;
+        // A duplicate key would let one signer count twice toward a quorum.
         if keys.contains(&key) {
-            return Err(PrecompileError::reason("a key is there twice"));
+            return Err(invalid_provider(ProviderFault::DuplicateKey));
         }
         keys.push(key);
     }
     if call.kind == ProviderKind::Attested {
         let mut meter = GasMeter(frame);
-        Policy::parse(&call.policy, &mut meter).map_err(|error| refusal(error, &invalid))?;
+        Policy::parse(&call.policy, &mut meter).map_err(|error| verification_revert(error, &invalid))?;
     }
     Ok(())
+}
+
+fn invalid_provider(fault: ProviderFault) -> PrecompileError {
+    PrecompileError::custom(&IContractDatabase::InvalidProvider { fault })
 }

@@ -1,43 +1,44 @@
-//! Reading series: pages of entries, in order or the newest first.
+//! Reads pages of a series, oldest or newest first.
 //!
-//! A cursor is bits 0-31 the entry's place among those of its time in its chunk, 32-63 the chunk's number, 64-111 the time,
-//! 112 set. It stays good whatever is written meanwhile; only among entries of its very time may some be left out or come twice.
+//! A cursor holds the entry's position among the entries with the same time in its chunk (bits 0-31), the chunk's
+//! number (bits 32-63) and the time (bits 64-111), and has bit 112 set. It stays valid across writes. Only entries with
+//! exactly the cursor's time can be skipped or repeated.
 use super::{
     Result,
-    chunks::{Entry, TIME_MAX},
+    chunks::{SeriesEntry, TIME_MAX},
     load, page_entries,
-    series::{Head, Place, Series},
+    series::{ChunkId, Series, SeriesHead},
     tables::Page,
     units::unit_of,
 };
 use crate::{Frame, slots::Field};
 use alloy_primitives::U256;
 
-const PLACE: Field = Field::new(0, 32);
+const POSITION: Field = Field::new(0, 32);
 const CHUNK: Field = Field::new(32, 32);
 const TIME: Field = Field::new(64, 48);
 const SET: Field = Field::new(112, 1);
 
-/// An entry, and the slot that commits to its chunk.
-pub(super) type Found = (Entry, U256);
+/// An entry and the slot that commits to its chunk.
+pub(super) type LocatedEntry = (SeriesEntry, U256);
 
 impl Series {
-    /// The last entry of the latest time.
-    pub(super) fn latest(&self, frame: &mut Frame<'_>) -> Result<Option<Entry>> {
-        let last = if let Head::Many { last, .. } = self.head { last } else { Place { unit: 0, number: 0 } };
+    /// Returns the last entry with the latest time.
+    pub(super) fn latest(&self, frame: &mut Frame<'_>) -> Result<Option<SeriesEntry>> {
+        let last = if let SeriesHead::Many { last, .. } = self.head { last } else { ChunkId { unit: 0, number: 0 } };
         Ok(self.read(frame, last)?.pop())
     }
 
-    /// Entries from one time to another, both included, and the cursor of the next page: 0 at the end.
+    /// Returns the entries in an inclusive time range, and the cursor of the next page (0 at the end).
     pub(super) fn range(
         &self,
         frame: &mut Frame<'_>,
         (from_ms, to_ms): (u64, u64),
         page: Page,
-    ) -> Result<(Vec<Found>, U256)> {
+    ) -> Result<(Vec<LocatedEntry>, U256)> {
         let (mut from_ms, mut to_ms) = (from_ms, to_ms.min(TIME_MAX));
-        let mut resume = (!page.cursor.is_zero()).then(|| Resume::read(page.cursor));
-        let begin = match (resume, page.newest_first) {
+        let mut resume = (!page.cursor.is_zero()).then(|| RangeCursor::read(page.cursor));
+        let start_ms = match (resume, page.newest_first) {
             (Some(resume), false) => {
                 from_ms = from_ms.max(resume.time_ms);
                 from_ms
@@ -53,118 +54,128 @@ impl Series {
         if from_ms > to_ms {
             return Ok((found, U256::ZERO));
         }
-        let number = resume.filter(|resume| resume.time_ms == begin).map(|resume| resume.number);
-        let mut at = self.begin(frame, unit_of(begin), number, page.newest_first)?;
-        while let Some(place) = at {
-            let entries = self.read(frame, place)?;
-            let slot = self.chunk_slot(frame, place)?;
-            let first = resume.take().filter(|resume| resume.time_ms == begin);
+        let number = resume.filter(|resume| resume.time_ms == start_ms).map(|resume| resume.number);
+        let mut at = self.first_chunk(frame, unit_of(start_ms), number, page.newest_first)?;
+        while let Some(chunk_id) = at {
+            let entries = self.read(frame, chunk_id)?;
+            let slot = self.chunk_slot(frame, chunk_id)?;
+            let first = resume.take().filter(|resume| resume.time_ms == start_ms);
             for index in ordered(entries.len(), page.newest_first) {
                 let Some(entry) = entries.get(index) else { continue };
-                let (time_ms, of_time) =
+                let (time_ms, position) =
                     (entry.0, index.saturating_sub(entries.partition_point(|(at, _)| *at < entry.0)));
                 let is_over = if page.newest_first { time_ms < from_ms } else { time_ms > to_ms };
                 if is_over {
                     return Ok((found, U256::ZERO));
                 }
-                if !(from_ms..=to_ms).contains(&time_ms) || first.is_some_and(|first| first.had(time_ms, of_time, page))
+                if !(from_ms..=to_ms).contains(&time_ms)
+                    || first.is_some_and(|first| first.was_returned(time_ms, position, page))
                 {
                     continue;
                 }
                 if found.len() == page_entries(page.limit) {
-                    let place_of_time = u64::try_from(of_time).unwrap_or_default();
-                    return Ok((found, Resume { time_ms, number: place.number, place: place_of_time }.write()));
+                    let position_in_time = u64::try_from(position).unwrap_or_default();
+                    return Ok((
+                        found,
+                        RangeCursor { time_ms, number: chunk_id.number, position: position_in_time }.write(),
+                    ));
                 }
                 found.push((entry.clone(), slot));
             }
-            let last_unit = entries.last().map_or(place.unit, |(time_ms, _)| unit_of(*time_ms));
-            at = self.beyond(frame, place, last_unit, page.newest_first)?;
+            let last_unit = entries.last().map_or(chunk_id.unit, |(time_ms, _)| unit_of(*time_ms));
+            at = self.next_chunk(frame, chunk_id, last_unit, page.newest_first)?;
         }
         Ok((found, U256::ZERO))
     }
 
-    /// The chunk with which a way from a unit begins; `number`: which of those of the unit.
-    fn begin(
+    /// Returns the first chunk to read for a scan that starts in `unit`. `number` is the chunk number from the cursor.
+    fn first_chunk(
         &self,
         frame: &mut Frame<'_>,
         unit: u64,
         number: Option<u64>,
         newest_first: bool,
-    ) -> Result<Option<Place>> {
-        let Head::Many { first_unit, last } = self.head else { return Ok(Some(Place { unit: 0, number: 0 })) };
+    ) -> Result<Option<ChunkId>> {
+        let SeriesHead::Many { first_unit, last } = self.head else { return Ok(Some(ChunkId { unit: 0, number: 0 })) };
         if unit > last.unit {
             return Ok(Some(last));
         }
         match self.units(first_unit).previous(frame, unit)? {
             Some(found) if found == unit && (number.is_some() || !newest_first) => {
-                let place = Place { unit, number: number.unwrap_or_default() };
-                let slot = self.chunk_slot(frame, place)?;
-                // A number that no page has given would have all before it read.
+                let chunk_id = ChunkId { unit, number: number.unwrap_or_default() };
+                let slot = self.chunk_slot(frame, chunk_id)?;
+                // With a forged chunk number, the scan would read every empty slot below it.
                 match newest_first && load(frame, slot)?.is_zero() {
                     true => self.last_of(frame, found).map(Some),
-                    false => Ok(Some(place)),
+                    false => Ok(Some(chunk_id)),
                 }
             }
             Some(found) => self.last_of(frame, found).map(Some),
             None if newest_first => Ok(None),
             None => {
                 let next = self.units(first_unit).next(frame, unit, last.unit)?;
-                Ok(next.map(|unit| Place { unit, number: 0 }))
+                Ok(next.map(|unit| ChunkId { unit, number: 0 }))
             }
         }
     }
 
-    /// The chunk after one on the way. `last_unit`: of that one's entries.
-    fn beyond(&self, frame: &mut Frame<'_>, place: Place, last_unit: u64, newest_first: bool) -> Result<Option<Place>> {
-        let Head::Many { first_unit, last } = self.head else { return Ok(None) };
+    /// Returns the next chunk in the direction of the scan. `last_unit` is the unit of the current chunk's last entry.
+    fn next_chunk(
+        &self,
+        frame: &mut Frame<'_>,
+        chunk_id: ChunkId,
+        last_unit: u64,
+        newest_first: bool,
+    ) -> Result<Option<ChunkId>> {
+        let SeriesHead::Many { first_unit, last } = self.head else { return Ok(None) };
         if newest_first {
-            if let Some(number) = place.number.checked_sub(1) {
-                return Ok(Some(Place { number, ..place }));
+            if let Some(number) = chunk_id.number.checked_sub(1) {
+                return Ok(Some(ChunkId { number, ..chunk_id }));
             }
-            let Some(before) = place.unit.checked_sub(1) else { return Ok(None) };
+            let Some(before) = chunk_id.unit.checked_sub(1) else { return Ok(None) };
             return match self.units(first_unit).previous(frame, before)? {
                 Some(unit) => self.last_of(frame, unit).map(Some),
                 None => Ok(None),
             };
         }
-        if place >= last {
+        if chunk_id >= last {
             return Ok(None);
         }
-        // What goes on into another unit is the last of its own.
-        if last_unit == place.unit {
-            let next = Place { number: place.number.saturating_add(1), ..place };
+        // A chunk that extends into a later unit is always the last one of its own unit.
+        if last_unit == chunk_id.unit {
+            let next = ChunkId { number: chunk_id.number.saturating_add(1), ..chunk_id };
             let slot = self.chunk_slot(frame, next)?;
             if !load(frame, slot)?.is_zero() {
                 return Ok(Some(next));
             }
         }
-        let next = self.units(first_unit).next(frame, place.unit.saturating_add(1), last.unit)?;
-        Ok(next.map(|unit| Place { unit, number: 0 }))
+        let next = self.units(first_unit).next(frame, chunk_id.unit.saturating_add(1), last.unit)?;
+        Ok(next.map(|unit| ChunkId { unit, number: 0 }))
     }
 }
 
-/// Where a page before ended.
+/// The position at which the previous page ended.
 #[derive(Debug, Clone, Copy)]
-struct Resume {
+struct RangeCursor {
     time_ms: u64,
     number: u64,
-    place: u64,
+    position: u64,
 }
 
-impl Resume {
+impl RangeCursor {
     fn read(cursor: U256) -> Self {
-        Self { time_ms: TIME.get_u64(cursor), number: CHUNK.get_u64(cursor), place: PLACE.get_u64(cursor) }
+        Self { time_ms: TIME.get_u64(cursor), number: CHUNK.get_u64(cursor), position: POSITION.get_u64(cursor) }
     }
 
     fn write(self) -> U256 {
-        let cursor = PLACE.set_u64(SET.set_u64(U256::ZERO, 1), self.place);
+        let cursor = POSITION.set_u64(SET.set_u64(U256::ZERO, 1), self.position);
         TIME.set_u64(CHUNK.set_u64(cursor, self.number), self.time_ms)
     }
 
-    /// Whether an entry of the chunk was in a page before.
-    fn had(self, time_ms: u64, place: usize, page: Page) -> bool {
-        let place = u64::try_from(place).unwrap_or(u64::MAX);
-        let is_before = if page.newest_first { place > self.place } else { place < self.place };
+    /// Returns whether an entry of the cursor's chunk was part of an earlier page.
+    fn was_returned(self, time_ms: u64, position: usize, page: Page) -> bool {
+        let position = u64::try_from(position).unwrap_or(u64::MAX);
+        let is_before = if page.newest_first { position > self.position } else { position < self.position };
         time_ms == self.time_ms && is_before
     }
 }

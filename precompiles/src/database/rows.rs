@@ -1,17 +1,17 @@
-//! A row: what a slot and a hash say of a value.
+//! The storage format of a row: one slot, plus a blob for a long value.
 //!
 //! ```text
-//! +0  the value's first bytes, left-aligned
-//!     bits 8-39  number of the row, where rows have keys of their own: 27 bytes of the value fit before it, else 31
-//!     bit  7     an index is about bytes that stand here
-//!     bit  6     its table has keys of its own
-//!     bits 0-5   0: no row; 1 to 32: that many bytes less one, and all are here;
-//!                33: as many as fit are here, and keccak256 of the rest at +1; 34: none, and keccak256 of the value at +1
-//! +1  see there
+//! +0  the first bytes of the value, left-aligned
+//!     bits 8-39  the row number, if the table has custom keys; then 27 bytes of the value fit, otherwise 31
+//!     bit  7     an index covers some of the inline bytes
+//!     bit  6     the table has custom keys
+//!     bits 0-5   0: no row; 1 to 32: the length plus one, and the whole value is inline;
+//!                33: the slot is full and the rest is a blob; 34: the whole value is a blob
+//! +1  the keccak256 hash of the blob
 //! ```
 //!
-//! So two slots commit to a value and its length, and whoever has it knows what must stand there. In tables with columns
-//! the first of them are read and written for the price of one slot.
+//! The two slots commit to the value and its length, so a client that has the value can compute their contents. In a
+//! declared table, the first columns are read and written at the cost of one slot.
 use super::{IContractDatabase, Result, limit_exceeded, load, store};
 use crate::{
     Frame, PrecompileError,
@@ -19,41 +19,42 @@ use crate::{
 };
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_chainspec::params::DATABASE_VALUE_BYTES_MAX;
+use pervade_contracts::IPrecompile::Limit;
 
 const EXTENT: Field = Field::new(0, 6);
 const KEYED: Field = Field::new(6, 1);
 const INDEXED: Field = Field::new(7, 1);
 const NUMBER: Field = Field::new(8, 32);
 
-/// Bytes of a value that stand in the slot, at most.
-const HERE_BYTES_MAX: usize = 31;
-/// The same where the row's number stands there, too.
+/// The maximum number of inline bytes.
+const INLINE_BYTES_MAX: usize = 31;
+/// The maximum number of inline bytes if the slot also holds the row number.
 const KEYED_BYTES_MAX: usize = 27;
-/// The value begins in the slot and goes on outside.
+/// The extent of a value that starts inline and continues in a blob.
 const SPLIT: u64 = 33;
-/// All of the value is outside.
+/// The extent of a value that is stored entirely in a blob.
 const OUTSIDE: u64 = 34;
 
-/// Where a row is, or would be, and what its slot holds.
+/// The first slot of a row and its content. The row need not exist.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Row {
     pub(super) slot: U256,
     word: U256,
 }
 
-/// What a new row is beside its value.
+/// The metadata of a new row.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Kind {
-    /// Number of a row with a key of its own.
+pub(super) struct RowMetadata {
+    /// The row number, if the row has a custom key.
     pub(super) number: Option<u64>,
-    /// An index is about bytes that stand in the slot.
+    /// Whether an index covers some of the inline bytes.
     pub(super) indexed: bool,
 }
 
-impl Kind {
-    /// Bytes of a value that stand in the slot.
-    pub(super) fn here(self) -> Span {
-        Span { offset: 0, length: if self.number.is_some() { KEYED_BYTES_MAX } else { HERE_BYTES_MAX } }
+impl RowMetadata {
+    /// Returns the range of the value that is stored inline.
+    pub(super) fn inline(self) -> Span {
+        Span { offset: 0, length: if self.number.is_some() { KEYED_BYTES_MAX } else { INLINE_BYTES_MAX } }
     }
 }
 
@@ -62,10 +63,10 @@ impl Row {
         Ok(Self { slot, word: load(frame, slot)? })
     }
 
-    /// Makes a row where none is, without a value yet.
-    pub(super) fn begin(&mut self, kind: Kind) {
-        let word = INDEXED.set_u64(self.word, kind.indexed.into());
-        self.word = match kind.number {
+    /// Sets the metadata of a new row, which has no value yet.
+    pub(super) fn init(&mut self, metadata: RowMetadata) {
+        let word = INDEXED.set_u64(self.word, metadata.indexed.into());
+        self.word = match metadata.number {
             Some(number) => NUMBER.set_u64(KEYED.set_u64(word, 1), number),
             None => word,
         };
@@ -75,17 +76,17 @@ impl Row {
         EXTENT.get_u64(self.word) > 0
     }
 
-    /// Its number, if it has a key of its own.
+    /// Returns the row number if the row has a custom key.
     pub(super) fn number(&self) -> Option<u64> {
         (KEYED.get_u64(self.word) == 1).then(|| NUMBER.get_u64(self.word))
     }
 
-    /// Whether an index may be about some of these bytes.
+    /// Returns whether an index might cover part of `field`.
     pub(super) fn may_be_indexed(&self, field: Span) -> bool {
         INDEXED.get_u64(self.word) == 1 || (self.splits() == Some(true) && field.end() > self.capacity())
     }
 
-    /// Whether a long value begins in the slot; `None` if the present one is short.
+    /// Returns whether a long value starts inline, or `None` if the whole value is inline.
     pub(super) fn splits(&self) -> Option<bool> {
         match EXTENT.get_u64(self.word) {
             SPLIT => Some(true),
@@ -94,8 +95,8 @@ impl Row {
         }
     }
 
-    /// The part of the value that stands in the slot.
-    pub(super) fn here(&self) -> Vec<u8> {
+    /// Returns the inline part of the value.
+    pub(super) fn inline(&self) -> Vec<u8> {
         let length = match EXTENT.get_u64(self.word) {
             SPLIT => self.capacity(),
             OUTSIDE => 0,
@@ -104,25 +105,25 @@ impl Row {
         self.word.to_be_bytes::<32>().into_iter().take(length).collect()
     }
 
-    /// Whether a whole value of this length fits into the slot.
-    pub(super) fn has_room_for(&self, length: usize) -> bool {
+    /// Returns whether a value of this length fits in the slot.
+    pub(super) fn fits_inline(&self, length: usize) -> bool {
         length <= self.capacity()
     }
 
     fn capacity(&self) -> usize {
-        if self.number().is_some() { KEYED_BYTES_MAX } else { HERE_BYTES_MAX }
+        if self.number().is_some() { KEYED_BYTES_MAX } else { INLINE_BYTES_MAX }
     }
 
     fn rest_slot(&self) -> U256 {
         slots::offset(self.slot, 1)
     }
 
-    /// The value; none if there is no row.
+    /// Returns the value, or `None` if the row does not exist.
     pub(super) fn value(&self, frame: &mut Frame<'_>) -> Result<Option<Bytes>> {
         if !self.exists() {
             return Ok(None);
         }
-        let mut value = self.here();
+        let mut value = self.inline();
         if self.splits().is_some() {
             let hash = load(frame, self.rest_slot())?;
             let rest = frame.content(B256::from(hash))?;
@@ -134,27 +135,27 @@ impl Row {
         Ok(Some(value.into()))
     }
 
-    /// Bytes of the value, out of the slot alone if all of them stand there.
+    /// Returns a field of the value. The blob is not read if the field is inline.
     ///
     /// # Errors
-    /// `InvalidField`: the value ends before.
+    /// Reverts with `InvalidField` if the value is too short.
     pub(super) fn field(&self, frame: &mut Frame<'_>, field: Span) -> Result<U256> {
-        if let Some(found) = field.of(&self.here()) {
+        if let Some(found) = field.read(&self.inline()) {
             return Ok(found);
         }
         let value = if self.splits().is_some() { self.value(frame)? } else { None };
-        value.and_then(|value| field.of(&value)).ok_or_else(|| field.invalid())
+        value.and_then(|value| field.read(&value)).ok_or_else(|| field.invalid())
     }
 
-    /// Replaces bytes of the value.
+    /// Overwrites a field of the value.
     ///
     /// # Errors
-    /// `InvalidField`: the value ends before.
+    /// Reverts with `InvalidField` if the value is too short.
     pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, field: Span, to: U256) -> Result<()> {
-        let mut here = self.here();
-        if field.replace(&mut here, to) {
-            let about = self.word & U256::MAX.wrapping_shr(here.len().saturating_mul(8));
-            return self.set_word(frame, slots::left_aligned(&here) | about);
+        let mut inline = self.inline();
+        if field.replace(&mut inline, to) {
+            let metadata = self.word & U256::MAX.wrapping_shr(inline.len().saturating_mul(8));
+            return self.set_word(frame, slots::left_aligned(&inline) | metadata);
         }
         let Some(splits) = self.splits() else { return Err(field.invalid()) };
         let mut value = self.value(frame)?.unwrap_or_default().to_vec();
@@ -164,29 +165,29 @@ impl Row {
         self.set_value(frame, &value.into(), splits)
     }
 
-    /// Writes the whole value. A long one begins in the slot if it `splits`.
+    /// Writes the whole value. If `splits` is set, a long value starts inline.
     pub(super) fn set_value(&mut self, frame: &mut Frame<'_>, value: &Bytes, splits: bool) -> Result<()> {
         if value.len() > DATABASE_VALUE_BYTES_MAX {
-            return Err(limit_exceeded("value bytes", DATABASE_VALUE_BYTES_MAX));
+            return Err(limit_exceeded(Limit::ValueBytes, DATABASE_VALUE_BYTES_MAX));
         }
         let capacity = self.capacity();
-        let (extent, here) = match (self.has_room_for(value.len()), splits) {
+        let (extent, inline) = match (self.fits_inline(value.len()), splits) {
             (true, _) => (u64::try_from(value.len()).unwrap_or_default().saturating_add(1), value.len()),
             (false, true) => (SPLIT, capacity),
             (false, false) => (OUTSIDE, 0),
         };
-        if here < value.len() {
-            let hash = frame.keep_content(value.slice(here..))?;
+        if inline < value.len() {
+            let hash = frame.keep_content(value.slice(inline..))?;
             store(frame, self.rest_slot(), slots::word(hash))?;
         } else if self.splits().is_some() {
             store(frame, self.rest_slot(), U256::ZERO)?;
         }
-        let about = self.word & U256::MAX.wrapping_shr(capacity.saturating_mul(8));
-        let first = slots::left_aligned(value.get(..here).unwrap_or_default());
-        self.set_word(frame, EXTENT.set_u64(first | about, extent))
+        let metadata = self.word & U256::MAX.wrapping_shr(capacity.saturating_mul(8));
+        let first = slots::left_aligned(value.get(..inline).unwrap_or_default());
+        self.set_word(frame, EXTENT.set_u64(first | metadata, extent))
     }
 
-    /// Takes the row away.
+    /// Deletes the row.
     pub(super) fn clear(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         if self.splits().is_some() {
             store(frame, self.rest_slot(), U256::ZERO)?;
@@ -200,7 +201,7 @@ impl Row {
     }
 }
 
-/// Some bytes of a value, as a big-endian number.
+/// A byte range of a value, read as a big-endian number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Span {
     pub(super) offset: usize,
@@ -208,32 +209,34 @@ pub(super) struct Span {
 }
 
 impl Span {
-    /// All bytes.
+    /// The range that covers the whole value.
     pub(super) const ALL: Self = Self { offset: 0, length: usize::MAX };
 
+    /// Validates a range that a caller supplied.
+    ///
     /// # Errors
-    /// `InvalidField`: no byte, or more than 32.
+    /// Reverts with `InvalidField` unless the length is 1 to 32.
     pub(super) fn new(offset: U256, length: U256) -> Result<Self> {
         let span = Self { offset: offset.saturating_to(), length: length.saturating_to() };
         if (1..=32).contains(&span.length) { Ok(span) } else { Err(span.invalid()) }
     }
 
-    /// Whether the two have a byte in common.
+    /// Returns whether two ranges have a byte in common.
     pub(super) fn overlaps(self, other: Self) -> bool {
         self.offset < other.end() && other.offset < self.end()
     }
 
-    /// The byte after the last one.
+    /// Returns the offset after the last byte.
     pub(super) fn end(self) -> usize {
         self.offset.saturating_add(self.length)
     }
 
-    /// What a value has there.
-    pub(super) fn of(self, value: &[u8]) -> Option<U256> {
+    /// Reads the range from a value, or returns `None` if the value is too short.
+    pub(super) fn read(self, value: &[u8]) -> Option<U256> {
         value.get(self.offset..self.end()).map(U256::from_be_slice)
     }
 
-    /// Replaces it, by the number's lowest bytes. False: the value ends before.
+    /// Overwrites the range with the lowest bytes of `to`. Returns `false` if the value is too short.
     pub(super) fn replace(self, value: &mut [u8], to: U256) -> bool {
         let bytes = to.to_be_bytes::<32>();
         let new = bytes.get(32usize.saturating_sub(self.length)..).unwrap_or_default();

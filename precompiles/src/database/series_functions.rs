@@ -1,36 +1,32 @@
-//! The interface's functions on series.
+//! The ABI functions for time series.
 use super::{
-    Database, IContractDatabase as abi, Result, no_value, series::Series, table_functions::check_count, tables::Page,
-    tell_removed, tell_written,
+    Database, IContractDatabase as abi, Result, emit_removal, emit_write, no_value, series::Series, tables::Page,
 };
-use crate::{Frame, PrecompileError};
+use crate::{
+    Frame,
+    error::{check_limit, check_same_length},
+};
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::DATABASE_WRITES_MAX;
+use pervade_contracts::IPrecompile::Limit;
 
 pub(super) fn append(frame: &mut Frame<'_>, call: abi::appendCall) -> Result<abi::appendReturn> {
     let abi::appendCall { database, series, timeMs: time_ms, value } = call;
     let writable = Database::writable(frame, database, series)?;
     Series::load(frame, database, series)?.append(frame, std::iter::once((time_ms, value.clone())))?;
-    tell_written(frame, &writable, (series, key(time_ms)), || abi::Appended {
-        database,
-        series,
-        timeMs: time_ms,
-        value,
-    })?;
+    emit_write(frame, &writable, series, key(time_ms), || abi::Appended { database, series, timeMs: time_ms, value })?;
     Ok(abi::appendReturn {})
 }
 
 pub(super) fn append_many(frame: &mut Frame<'_>, call: abi::appendManyCall) -> Result<abi::appendManyReturn> {
     let abi::appendManyCall { database, series, timesMs: times_ms, values } = call;
     let writable = Database::writable(frame, database, series)?;
-    if times_ms.len() != values.len() {
-        return Err(PrecompileError::reason("appendMany: as many values as times are needed"));
-    }
-    check_count("entries", values.len(), DATABASE_WRITES_MAX)?;
+    check_same_length(times_ms.len(), values.len())?;
+    check_limit(Limit::BatchItems, values.len(), DATABASE_WRITES_MAX)?;
     let entries = times_ms.into_iter().zip(values);
     Series::load(frame, database, series)?.append(frame, entries.clone())?;
     for (time_ms, value) in entries {
-        tell_written(frame, &writable, (series, key(time_ms)), || abi::Appended {
+        emit_write(frame, &writable, series, key(time_ms), || abi::Appended {
             database,
             series,
             timeMs: time_ms,
@@ -41,24 +37,24 @@ pub(super) fn append_many(frame: &mut Frame<'_>, call: abi::appendManyCall) -> R
 }
 
 pub(super) fn correct(frame: &mut Frame<'_>, call: abi::correctCall) -> Result<abi::correctReturn> {
-    let abi::correctCall { database, series, timeMs: time_ms, place, value } = call;
+    let abi::correctCall { database, series, timeMs: time_ms, position, value } = call;
     let writable = Database::writable(frame, database, series)?;
-    let entry = (time_ms, place.saturating_to());
+    let entry = (time_ms, position.saturating_to());
     if !Series::load(frame, database, series)?.correct(frame, entry, Some(value.clone()))? {
         return Err(no_value());
     }
-    let corrected = || abi::Corrected { database, series, timeMs: time_ms, place, value };
-    tell_written(frame, &writable, (series, key(time_ms)), corrected)?;
+    let corrected = || abi::Corrected { database, series, timeMs: time_ms, position, value };
+    emit_write(frame, &writable, series, key(time_ms), corrected)?;
     Ok(abi::correctReturn {})
 }
 
 pub(super) fn remove_entry(frame: &mut Frame<'_>, call: abi::removeEntryCall) -> Result<abi::removeEntryReturn> {
-    let abi::removeEntryCall { database, series, timeMs: time_ms, place } = call;
+    let abi::removeEntryCall { database, series, timeMs: time_ms, position } = call;
     let writable = Database::writable(frame, database, series)?;
-    if !Series::load(frame, database, series)?.correct(frame, (time_ms, place.saturating_to()), None)? {
+    if !Series::load(frame, database, series)?.correct(frame, (time_ms, position.saturating_to()), None)? {
         return Err(no_value());
     }
-    tell_removed(frame, &writable, &abi::EntryRemoved { database, series, timeMs: time_ms, place })?;
+    emit_removal(frame, &writable, &abi::EntryRemoved { database, series, timeMs: time_ms, position })?;
     Ok(abi::removeEntryReturn {})
 }
 
@@ -81,12 +77,12 @@ pub(super) fn trim(frame: &mut Frame<'_>, call: abi::trimCall) -> Result<U256> {
     let writable = Database::writable(frame, database, series)?;
     let removed = U256::from(Series::load(frame, database, series)?.trim(frame, before_ms, limit)?);
     if !removed.is_zero() {
-        tell_removed(frame, &writable, &abi::Trimmed { database, series, removed })?;
+        emit_removal(frame, &writable, &abi::Trimmed { database, series, removed })?;
     }
     Ok(removed)
 }
 
-/// A time as events name it.
+/// Encodes a time as the `key` of a `Changed` event.
 fn key(time_ms: u64) -> B256 {
     U256::from(time_ms).into()
 }

@@ -1,24 +1,28 @@
-//! The interface's functions on tables.
+//! The ABI functions for tables.
 use super::{
-    Database, IContractDatabase as abi, Result, emit,
+    Database, IContractDatabase as abi, Result, emit, emit_removal, emit_write,
     indexes::Indexes,
-    limit_exceeded, load, no_value,
+    load, no_value,
     rows::Span,
     store,
     tables::{Page, Table},
-    tell_removed, tell_written,
 };
-use crate::{Frame, PrecompileError, slots};
+use crate::{
+    Frame,
+    error::{check_limit, check_same_length},
+    slots,
+};
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_chainspec::params::{
     DATABASE_COLUMNS_BYTES_MAX, DATABASE_INDEXES_MAX, DATABASE_KEYS_MAX, DATABASE_WRITES_MAX,
 };
+use pervade_contracts::IPrecompile::Limit;
 
 pub(super) fn declare(frame: &mut Frame<'_>, call: abi::declareCall) -> Result<abi::declareReturn> {
     let abi::declareCall { database, table: name, columns, indexes } = call;
     Database::owned(frame, database)?;
-    check_count("bytes of columns", columns.len(), DATABASE_COLUMNS_BYTES_MAX)?;
-    check_count("indexes", indexes.len(), DATABASE_INDEXES_MAX)?;
+    check_limit(Limit::ColumnsBytes, columns.len(), DATABASE_COLUMNS_BYTES_MAX)?;
+    check_limit(Limit::Indexes, indexes.len(), DATABASE_INDEXES_MAX)?;
     let mut table = Table::find(frame, database, name)?;
     table.declare(frame, !indexes.is_empty())?;
     Indexes::declare(frame, table.slot, &indexes)?;
@@ -34,7 +38,7 @@ pub(super) fn columns_of(frame: &mut Frame<'_>, call: abi::columnsOfCall) -> Res
     Ok(abi::columnsOfReturn { columns, indexes: Indexes::load(frame, table.slot)?.to_abi() })
 }
 
-/// The columns as they were declared; empty without.
+/// Returns the column declaration, or an empty string if the table has none.
 pub(super) fn read_columns(frame: &mut Frame<'_>, table: &Table) -> Result<String> {
     let hash = load(frame, slots::offset(table.slot, 2))?;
     let text = if hash.is_zero() { Bytes::new() } else { frame.content(B256::from(hash))? };
@@ -45,7 +49,7 @@ pub(super) fn add(frame: &mut Frame<'_>, call: abi::addCall) -> Result<B256> {
     let abi::addCall { database, table, value } = call;
     let writable = Database::writable(frame, database, table)?;
     let key = Table::find(frame, database, table)?.add(frame, &value)?;
-    tell_written(frame, &writable, (table, key), || abi::Written { database, table, key, value })?;
+    emit_write(frame, &writable, table, key, || abi::Written { database, table, key, value })?;
     Ok(key)
 }
 
@@ -53,21 +57,19 @@ pub(super) fn put(frame: &mut Frame<'_>, call: abi::putCall) -> Result<abi::putR
     let abi::putCall { database, table, key, value } = call;
     let writable = Database::writable(frame, database, table)?;
     Table::find(frame, database, table)?.put(frame, key, &value)?;
-    tell_written(frame, &writable, (table, key), || abi::Written { database, table, key, value })?;
+    emit_write(frame, &writable, table, key, || abi::Written { database, table, key, value })?;
     Ok(abi::putReturn {})
 }
 
 pub(super) fn put_many(frame: &mut Frame<'_>, call: abi::putManyCall) -> Result<abi::putManyReturn> {
     let abi::putManyCall { database, table: name, keys, values } = call;
     let writable = Database::writable(frame, database, name)?;
-    if keys.len() != values.len() {
-        return Err(PrecompileError::reason("putMany: as many values as keys are needed"));
-    }
-    check_count("keys", keys.len(), DATABASE_WRITES_MAX)?;
+    check_same_length(keys.len(), values.len())?;
+    check_limit(Limit::BatchItems, keys.len(), DATABASE_WRITES_MAX)?;
     let mut table = Table::find(frame, database, name)?;
     for (key, value) in keys.into_iter().zip(values) {
         table.put(frame, key, &value)?;
-        tell_written(frame, &writable, (name, key), || abi::Written { database, table: name, key, value })?;
+        emit_write(frame, &writable, name, key, || abi::Written { database, table: name, key, value })?;
     }
     Ok(abi::putManyReturn {})
 }
@@ -78,7 +80,7 @@ pub(super) fn get(frame: &mut Frame<'_>, call: abi::getCall) -> Result<Bytes> {
 }
 
 pub(super) fn get_many(frame: &mut Frame<'_>, call: abi::getManyCall) -> Result<Vec<Bytes>> {
-    check_count("keys", call.keys.len(), DATABASE_KEYS_MAX)?;
+    check_limit(Limit::BatchItems, call.keys.len(), DATABASE_KEYS_MAX)?;
     let table = Table::find(frame, call.database, call.table)?;
     values(frame, &table, &call.keys)
 }
@@ -102,7 +104,7 @@ pub(super) fn remove(frame: &mut Frame<'_>, call: abi::removeCall) -> Result<abi
     if !Table::find(frame, database, table)?.remove(frame, key)? {
         return Err(no_value());
     }
-    tell_removed(frame, &writable, &abi::Removed { database, table, key })?;
+    emit_removal(frame, &writable, &abi::Removed { database, table, key })?;
     Ok(abi::removeReturn {})
 }
 
@@ -127,7 +129,7 @@ pub(super) fn set_field(frame: &mut Frame<'_>, call: abi::setFieldCall) -> Resul
         return Err(no_value());
     }
     let written = || abi::FieldWritten { database, table, key, offset, length, value };
-    tell_written(frame, &writable, (table, key), written)?;
+    emit_write(frame, &writable, table, key, written)?;
     Ok(abi::setFieldReturn {})
 }
 
@@ -172,8 +174,4 @@ pub(super) fn find(frame: &mut Frame<'_>, call: abi::findCall) -> Result<abi::fi
 
 pub(super) fn slot_of(frame: &mut Frame<'_>, call: abi::slotOfCall) -> Result<B256> {
     Ok(Table::find(frame, call.database, call.table)?.row_slot(frame, call.key)?.into())
-}
-
-pub(super) fn check_count(what: &str, count: usize, most: usize) -> Result<()> {
-    if count > most { Err(limit_exceeded(what, most)) } else { Ok(()) }
 }

@@ -1,27 +1,27 @@
-//! Tables: rows by key, and their order.
+//! Tables, which store rows by key and remember their insertion order.
 //!
 //! ```text
-//! Table  +0 bits 0-31 rows, 32-63 numbers given so far, 64 rows have keys of their own, 65 it has columns, 66 it has indexes
+//! Table  +0 bits 0-31 row count, 32-63 last row number, 64 has custom keys, 65 is declared, 66 has indexes
 //!        +1 indexes (indexes.rs)
-//!        +2 keccak256 of the columns' text
-//!        +3 mapping(uint32 number => bytes32 key)    where rows have keys of their own
-//!        +4 numbers whose rows are there (ordered_set.rs, from full)
+//!        +2 keccak256 of the column declaration
+//!        +3 mapping(uint32 number => bytes32 key)    only with custom keys
+//!        +4 the numbers of existing rows (ordered_set.rs, initially full)
 //!        +5 mapping(uint256 index => mapping(bytes32 value => rows))
 //!        +6 mapping(uint256 index => values)
-//!        +7 mapping(bytes32 key => Row)              keys from 2^32 on
-//!        +8 Row[2^32]                                keys below
+//!        +7 mapping(bytes32 key => Row)              keys from 2^32 upward
+//!        +8 Row[2^32]                                smaller keys
 //! ```
 //!
-//! Every row gets the next number, from 1, and keeps it until it is removed. `add` takes the number for the key; then
-//! nothing else needs to be written for the order of rows. A cursor is a number, so it stays good whatever is put or
-//! removed meanwhile.
+//! Each new row gets the next number, starting at 1, and keeps it until it is removed. `add` uses the number as the
+//! key, so it needs no extra write to record the order. A cursor is a row number, so it stays valid across insertions
+//! and removals.
 use super::{
     IContractDatabase, Result, TABLES,
     indexes::Indexes,
     limit_exceeded, load, nested,
     ordered_set::OrderedSet,
     page_entries,
-    rows::{Kind, Row, Span},
+    rows::{Row, RowMetadata, Span},
     store,
 };
 use crate::{
@@ -29,6 +29,7 @@ use crate::{
     slots::{self, Field},
 };
 use alloy_primitives::{B256, Bytes, U256};
+use pervade_contracts::IPrecompile::Limit;
 
 const ROWS: Field = Field::new(0, 32);
 const NUMBERS: Field = Field::new(32, 32);
@@ -36,17 +37,17 @@ const KEYED: Field = Field::new(64, 1);
 const COLUMNS: Field = Field::new(65, 1);
 const INDEXED: Field = Field::new(66, 1);
 
-/// Levels of sets of numbers: four billion of them.
+/// The number of levels in a set of 32-bit row numbers.
 pub(super) const LEVELS: u32 = 4;
-/// Rows that a table can see in its life.
+/// The maximum number of rows that can ever be added to a table.
 const NUMBERS_MAX: u64 = u32::MAX as u64;
 
-/// A table, and what its first slot holds.
+/// A table and the cached content of its head slot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Table {
     pub(super) slot: U256,
     name: B256,
-    /// None before it is read: whoever knows a key does not need it.
+    /// The head slot, which is loaded lazily because a lookup by key does not need it.
     head: Option<U256>,
 }
 
@@ -69,18 +70,18 @@ impl Table {
         store(frame, self.slot, head)
     }
 
-    /// Rows that there are.
+    /// Returns the number of rows.
     pub(super) fn count(&mut self, frame: &mut Frame<'_>) -> Result<u64> {
         Ok(ROWS.get_u64(self.head(frame)?))
     }
 
-    /// The row of a key.
+    /// Loads the row with this key, which need not exist.
     pub(super) fn row(&self, frame: &mut Frame<'_>, key: B256) -> Result<Row> {
         let slot = self.row_slot(frame, key)?;
         Row::load(frame, slot)
     }
 
-    /// The slot in which a row begins.
+    /// Returns the first slot of a row.
     pub(super) fn row_slot(&self, frame: &mut Frame<'_>, key: B256) -> Result<U256> {
         let word = slots::word(key);
         match word <= U256::from(NUMBERS_MAX) {
@@ -89,16 +90,16 @@ impl Table {
         }
     }
 
-    /// Says which columns and indexes rows will have.
+    /// Marks the table as declared. It must never have had a row.
     pub(super) fn declare(&mut self, frame: &mut Frame<'_>, indexed: bool) -> Result<()> {
         let head = self.head(frame)?;
         if NUMBERS.get_u64(head) > 0 {
-            return Err(PrecompileError::reason("a table gets its columns before its first row"));
+            return Err(PrecompileError::custom(&IContractDatabase::TableInUse { table: self.name }));
         }
         self.set_head(frame, INDEXED.set_u64(COLUMNS.set_u64(head, 1), indexed.into()))
     }
 
-    /// Adds a row under the next number.
+    /// Adds a row whose key is the next row number.
     pub(super) fn add(&mut self, frame: &mut Frame<'_>, value: &Bytes) -> Result<B256> {
         let number = self.take_number(frame, false)?;
         let key = B256::from(U256::from(number));
@@ -107,7 +108,7 @@ impl Table {
         Ok(key)
     }
 
-    /// Writes the row of a key, which may be there.
+    /// Inserts or replaces the row with this key.
     pub(super) fn put(&mut self, frame: &mut Frame<'_>, key: B256, value: &Bytes) -> Result<()> {
         let mut row = self.row(frame, key)?;
         if !row.exists() {
@@ -123,7 +124,7 @@ impl Table {
         }
         let splits = match row.splits() {
             Some(splits) => splits,
-            None if row.has_room_for(value.len()) => false,
+            None if row.fits_inline(value.len()) => false,
             None => COLUMNS.get_u64(self.head(frame)?) == 1,
         };
         row.set_value(frame, value, splits)
@@ -131,32 +132,32 @@ impl Table {
 
     fn write_new(&mut self, frame: &mut Frame<'_>, mut row: Row, number: u64, value: &Bytes) -> Result<()> {
         let head = self.head(frame)?;
-        let mut kind = Kind { number: (KEYED.get_u64(head) == 1).then_some(number), indexed: false };
+        let mut metadata = RowMetadata { number: (KEYED.get_u64(head) == 1).then_some(number), indexed: false };
         if INDEXED.get_u64(head) == 1 {
             let indexes = Indexes::load(frame, self.slot)?;
             indexes.insert(frame, number, value)?;
-            kind.indexed = indexes.are_about(kind.here());
+            metadata.indexed = indexes.overlap(metadata.inline());
         }
-        row.begin(kind);
+        row.init(metadata);
         row.set_value(frame, value, COLUMNS.get_u64(head) == 1)
     }
 
-    /// The number of a new row. The first one decides whether the table's rows have keys of their own.
+    /// Allocates the number for a new row. The first row determines whether the table has custom keys.
     fn take_number(&mut self, frame: &mut Frame<'_>, keyed: bool) -> Result<u64> {
         let head = self.head(frame)?;
         let number = NUMBERS.get_u64(head).saturating_add(1);
         if number > 1 && (KEYED.get_u64(head) == 1) != keyed {
-            return Err(PrecompileError::custom(&IContractDatabase::OtherKeys { table: self.name }));
+            return Err(PrecompileError::custom(&IContractDatabase::KeyModeMismatch { table: self.name }));
         }
         if number > NUMBERS_MAX {
-            return Err(limit_exceeded("rows that a table has seen", u32::MAX as usize));
+            return Err(limit_exceeded(Limit::TableRows, NUMBERS_MAX));
         }
         let head = NUMBERS.set_u64(KEYED.set_u64(head, keyed.into()), number);
         self.set_head(frame, ROWS.set_u64(head, ROWS.get_u64(head).saturating_add(1)))?;
         Ok(number)
     }
 
-    /// Replaces bytes of a row's value. False: there is no row.
+    /// Overwrites a field of a row. Returns `false` if the row does not exist.
     pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, key: B256, field: Span, to: U256) -> Result<bool> {
         let mut row = self.row(frame, key)?;
         if !row.exists() {
@@ -165,7 +166,7 @@ impl Table {
         if row.may_be_indexed(field) {
             let indexes = Indexes::load(frame, self.slot)?;
             if let Some(needed) = indexes.bytes_needed(field) {
-                let mut before = row.here();
+                let mut before = row.inline();
                 if needed > before.len() {
                     before = row.value(frame)?.unwrap_or_default().to_vec();
                 }
@@ -179,7 +180,7 @@ impl Table {
         Ok(true)
     }
 
-    /// Takes a row away. False: there is none.
+    /// Removes a row. Returns `false` if it does not exist.
     pub(super) fn remove(&mut self, frame: &mut Frame<'_>, key: B256) -> Result<bool> {
         let mut row = self.row(frame, key)?;
         if !row.exists() {
@@ -209,7 +210,7 @@ impl Table {
         frame.mapping_of(slots::offset(self.slot, 3), U256::from(number))
     }
 
-    /// The key of the row with a number.
+    /// Returns the key of the row with this number.
     pub(super) fn key(&mut self, frame: &mut Frame<'_>, number: u64) -> Result<B256> {
         if KEYED.get_u64(self.head(frame)?) == 0 {
             return Ok(U256::from(number).into());
@@ -218,12 +219,12 @@ impl Table {
         Ok(load(frame, slot)?.into())
     }
 
-    /// The largest number that was given.
+    /// Returns the highest row number allocated so far.
     pub(super) fn last_number(&mut self, frame: &mut Frame<'_>) -> Result<u64> {
         Ok(NUMBERS.get_u64(self.head(frame)?))
     }
 
-    /// Keys of a page, and the cursor of the next: 0 at the end.
+    /// Returns a page of keys, and the cursor of the next page (0 at the end).
     pub(super) fn scan(&mut self, frame: &mut Frame<'_>, page: Page) -> Result<(Vec<B256>, U256)> {
         let last = self.last_number(frame)?;
         let Ok(cursor) = u64::try_from(page.cursor) else { return Ok((Vec::new(), U256::ZERO)) };
@@ -243,16 +244,16 @@ impl Table {
     }
 }
 
-/// Which part of a list is asked for.
+/// The pagination arguments of a query.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Page {
-    /// 0, or where the page before said that this one begins.
+    /// The cursor that the previous page returned, or 0 for the first page.
     pub(super) cursor: U256,
     pub(super) limit: U256,
     pub(super) newest_first: bool,
 }
 
-/// A row's number: its key, where it has none of its own.
+/// Returns a row's number, which is its key unless the table has custom keys.
 fn number_of(row: &Row, key: B256) -> u64 {
     row.number().unwrap_or_else(|| slots::word(key).saturating_to())
 }

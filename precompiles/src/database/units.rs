@@ -1,35 +1,35 @@
-//! [`Units`]: the times at which chunks of a series begin, in units of 2^12 milliseconds.
+//! [`TimeUnits`]: the set of time units in which the chunks of a series start. A unit is 2^12 milliseconds.
 //!
-//! They are kept as differences from the unit that came first, one set for each side of it: near each other, they need few
-//! levels of bitmaps.
+//! Units are stored as distances from the first unit that was written, with one set for each direction. Small distances
+//! need only few bitmap levels.
 use super::{Result, ordered_set::OrderedSet};
 use crate::{Frame, slots};
 use alloy_primitives::U256;
 
-/// A unit has so many milliseconds, as a power of two: 4.1 seconds.
+/// The base-2 logarithm of a unit's length in milliseconds. A unit lasts about 4.1 seconds.
 const UNIT_BITS: u32 = 12;
-/// Levels: units have 36 bits.
+/// The number of bitmap levels for 36-bit units.
 const LEVELS: u32 = 5;
 
-/// The unit that a time is in.
+/// Returns the unit that contains a time.
 pub(super) const fn unit_of(time_ms: u64) -> u64 {
     time_ms >> UNIT_BITS
 }
 
-/// Units in which a chunk begins.
+/// The time units in which at least one chunk starts.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Units {
-    /// The unit that came first, which may be gone.
+pub(super) struct TimeUnits {
+    /// The first unit that was written. It may have been removed since.
     base: u64,
-    /// Differences of that one and later ones.
+    /// The distances from `base` to the units at or after it.
     later: OrderedSet,
-    /// Differences of earlier ones, less one.
+    /// The distances from `base` to the earlier units, minus one.
     earlier: OrderedSet,
 }
 
-impl Units {
+impl TimeUnits {
     pub(super) fn new(slot: U256, base: u64) -> Self {
-        let set = |place| OrderedSet::empty(slots::offset(slot, place), LEVELS);
+        let set = |index| OrderedSet::empty(slots::offset(slot, index), LEVELS);
         Self { base, later: set(0), earlier: set(1) }
     }
 
@@ -47,7 +47,7 @@ impl Units {
         }
     }
 
-    /// The first one from a unit up to another, both included.
+    /// Returns the first unit from `from` to `last`, inclusive.
     pub(super) fn next(&self, frame: &mut Frame<'_>, from: u64, last: u64) -> Result<Option<u64>> {
         if from < self.base {
             let found = self.earlier.downwards(self.before(from), 0).next(frame)?;
@@ -60,7 +60,7 @@ impl Units {
         Ok(found.map(|difference| self.base.saturating_add(difference)))
     }
 
-    /// The last one that is not after a unit.
+    /// Returns the last unit at or before `from`.
     pub(super) fn previous(&self, frame: &mut Frame<'_>, from: u64) -> Result<Option<u64>> {
         if let Some(from) = from.checked_sub(self.base)
             && let Some(difference) = self.later.downwards(from, 0).next(frame)?
@@ -73,7 +73,7 @@ impl Units {
         Ok(found.map(|difference| self.before(difference)))
     }
 
-    /// From an earlier unit to its number in the set, and back.
+    /// Converts between an earlier unit and its member of `earlier`, in either direction.
     fn before(&self, unit: u64) -> u64 {
         self.base.saturating_sub(1).saturating_sub(unit)
     }

@@ -1,8 +1,8 @@
-//! What a proposal would do: read from its arguments, checked when it is made and again when it is enacted.
+//! The changes that proposals make. A change is validated when it is proposed and again when it is enacted.
 use super::{
     FORKS, GATEWAY_LIST, GATEWAYS,
-    IGovernance::Action,
-    PERMISSIONS, invitations,
+    IGovernance::{Action, ProposalFault},
+    PERMISSIONS, Validation, invalid, invitations,
     parameters::{self, Parameter},
     timeline, validators,
 };
@@ -20,34 +20,34 @@ use pervade_chainspec::{
     },
 };
 
-/// Forks that a vote can schedule: precompiles that the genesis left out.
+/// The forks that a proposal can schedule. Each activates a precompile that the genesis file left inactive.
 const FORK_NAMES: [(&str, Address); 3] =
     [("things", THINGS_ADDRESS), ("contractDatabase", CONTRACT_DATABASE_ADDRESS), ("semantics", SEMANTICS_ADDRESS)];
 
-/// What a proposal would do.
+/// The decoded action of a proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Change {
     Validator { account: Address, public_key: Bytes, power: u64 },
-    Gateway { account: Address, serves: bool },
+    Gateway { account: Address, enabled: bool },
     Parameter { name: B256, value: U256 },
     Permission { account: Address, permissions: u8 },
     Fork { name: String, time: u64 },
 }
 
-/// What came of an attempt to enact.
+/// The result of an attempt to enact a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Outcome {
-    /// It holds from this block on.
+pub(super) enum Enactment {
+    /// The change takes effect in the block with this number.
     Enacted(u64),
-    /// Too much of the power changes in this block already.
+    /// The change must wait, because too much voting power already changes in this block.
     MustWait,
-    /// What was right when it was proposed is not any more.
-    Void,
+    /// The change was valid when it was proposed, but is no longer.
+    Obsolete,
 }
 
 impl Change {
-    /// Reads `abi.encode` of what the action takes.
-    pub(super) fn decode(action: Action, arguments: &[u8]) -> Result<Self, String> {
+    /// Decodes the ABI-encoded arguments of an action.
+    pub(super) fn decode(action: Action, arguments: &[u8]) -> Validation<Self> {
         type AccountKeyPower = (sol_data::Address, sol_data::Bytes, sol_data::Uint<64>);
         Ok(match action {
             Action::SetValidator => {
@@ -55,8 +55,8 @@ impl Change {
                 Self::Validator { account, public_key, power }
             }
             Action::SetGateway => {
-                let (account, serves) = read::<(sol_data::Address, sol_data::Bool)>(arguments)?;
-                Self::Gateway { account, serves }
+                let (account, enabled) = read::<(sol_data::Address, sol_data::Bool)>(arguments)?;
+                Self::Gateway { account, enabled }
             }
             Action::SetParameter => {
                 let (name, value) = read::<(sol_data::FixedBytes<32>, sol_data::Uint<256>)>(arguments)?;
@@ -70,35 +70,35 @@ impl Change {
                 let (name, time) = read::<(sol_data::String, sol_data::Uint<64>)>(arguments)?;
                 Self::Fork { name, time }
             }
-            Action::__Invalid => return Err("unknown action".to_owned()),
+            Action::__Invalid => return Err(invalid(ProposalFault::MalformedArguments)),
         })
     }
 
-    /// Whether it could be enacted now, alone in its block.
-    pub(super) fn check(&self, frame: &mut Frame<'_>) -> Result<Result<(), String>, PrecompileError> {
+    /// Validates that the change could be enacted now if it were the only change in its block.
+    pub(super) fn check(&self, frame: &mut Frame<'_>) -> Result<Validation, PrecompileError> {
         Ok(match self {
             Self::Validator { account, public_key, power } => {
                 let (_, set) = validators::latest(frame)?;
                 match validators::changed(frame, &set, *account, public_key, *power)? {
                     Ok(after) if validators::may_follow(&set, &after) => Ok(()),
-                    Ok(_) => Err("more than a third of the power would change; go in smaller steps".to_owned()),
+                    Ok(_) => Err(invalid(ProposalFault::PowerChangeTooLarge)),
                     Err(reason) => Err(reason),
                 }
             }
-            Self::Gateway { account, serves } => check_gateway(frame, *account, *serves)?,
+            Self::Gateway { account, enabled } => check_gateway(frame, *account, *enabled)?,
             Self::Parameter { name, value } => match Parameter::named(*name) {
                 Some(parameter) => parameters::check(frame, parameter, *value)?.map(|_| ()),
-                None => Err("unknown parameter".to_owned()),
+                None => Err(invalid(ProposalFault::UnknownParameter)),
             },
             Self::Permission { account, permissions } => check_permission(*account, *permissions),
             Self::Fork { name, time } => check_fork(frame, name, *time)?,
         })
     }
 
-    /// Enacts it in this block.
-    pub(super) fn enact(&self, frame: &mut Frame<'_>) -> Result<Outcome, PrecompileError> {
+    /// Tries to enact the change in the current block.
+    pub(super) fn enact(&self, frame: &mut Frame<'_>) -> Result<Enactment, PrecompileError> {
         if self.check(frame)?.is_err() {
-            return Ok(Outcome::Void);
+            return Ok(Enactment::Obsolete);
         }
         let number = frame.call().block_number;
         let from_block = number.saturating_add(ENACTMENT_DELAY_BLOCKS);
@@ -107,14 +107,14 @@ impl Change {
                 let before = validators::set_at(frame, from_block.saturating_sub(1))?;
                 let (_, set) = validators::latest(frame)?;
                 let Ok(after) = validators::changed(frame, &set, *account, public_key, *power)? else {
-                    return Ok(Outcome::Void);
+                    return Ok(Enactment::Obsolete);
                 };
                 if !validators::may_follow(&before, &after) {
-                    return Ok(Outcome::MustWait);
+                    return Ok(Enactment::MustWait);
                 }
                 validators::store(frame, from_block, &after)?;
             }
-            Self::Gateway { account, serves } => set_gateway(frame, *account, *serves, from_block)?,
+            Self::Gateway { account, enabled } => set_gateway(frame, *account, *enabled, from_block)?,
             Self::Parameter { name, value } => {
                 if let Some(parameter) = Parameter::named(*name) {
                     parameters::set(frame, parameter, value.saturating_to(), from_block)?;
@@ -129,35 +129,36 @@ impl Change {
                 timeline::set(frame, slot, from_block, U256::from(*time))?;
             }
         }
-        Ok(Outcome::Enacted(from_block))
+        Ok(Enactment::Enacted(from_block))
     }
 }
 
-fn read<T: SolType>(arguments: &[u8]) -> Result<T::RustType, String>
+fn read<T: SolType>(arguments: &[u8]) -> Validation<T::RustType>
 where
     for<'a> T::Token<'a>: alloy_sol_types::abi::TokenSeq<'a>,
 {
     let config = AbiDecoderConfig::new().strict(true);
-    T::abi_decode_params_with_config(arguments, config).map_err(|error| format!("arguments: {error}"))
+    T::abi_decode_params_with_config(arguments, config)
+        .map_err(|error| invalid(ProposalFault::MalformedArguments).with_diagnostic(error))
 }
 
-fn check_account(account: Address) -> Result<(), String> {
+fn check_account(account: Address) -> Validation {
     if account == Address::ZERO || account == SYSTEM_ACCOUNT || PRECOMPILE_ADDRESSES.contains(&account) {
-        return Err(format!("{account} belongs to the protocol"));
+        return Err(invalid(ProposalFault::ReservedAccount).with_diagnostic(account));
     }
     Ok(())
 }
 
-fn check_permission(account: Address, permissions: u8) -> Result<(), String> {
+fn check_permission(account: Address, permissions: u8) -> Validation {
     if permissions & !PERMISSIONS_ALL != 0 {
-        return Err(format!("permissions must be 0 to {PERMISSIONS_ALL}"));
+        return Err(invalid(ProposalFault::UnknownPermission));
     }
     check_account(account)
 }
 
-fn check_fork(frame: &mut Frame<'_>, name: &str, time: u64) -> Result<Result<(), String>, PrecompileError> {
+fn check_fork(frame: &mut Frame<'_>, name: &str, time: u64) -> Result<Validation, PrecompileError> {
     let Some((_, address)) = FORK_NAMES.iter().find(|(known, _)| *known == name) else {
-        return Ok(Err("unknown fork; known are things, contractDatabase, semantics".to_owned()));
+        return Ok(Err(invalid(ProposalFault::UnknownFork)));
     };
     let activations = &frame.call().chain.precompiles;
     let stated = match *address {
@@ -166,16 +167,17 @@ fn check_fork(frame: &mut Frame<'_>, name: &str, time: u64) -> Result<Result<(),
         _ => activations.semantics,
     };
     if stated != Activation::Never {
-        return Ok(Err(format!("the genesis says when {name} begins")));
+        return Ok(Err(invalid(ProposalFault::ForkInGenesis)));
     }
     let now = frame.call().block_timestamp;
-    if fork_time(frame, *address, frame.call().block_number)?.is_some_and(|begun| begun <= now) {
-        return Ok(Err(format!("{name} has begun")));
+    if fork_time(frame, *address, frame.call().block_number)?.is_some_and(|activation| activation <= now) {
+        return Ok(Err(invalid(ProposalFault::ForkActive)));
     }
     let earliest = now.saturating_add(FORK_NOTICE_SECONDS_MIN);
     if time < earliest {
-        let reason = format!("too soon: operators need {FORK_NOTICE_SECONDS_MIN} seconds; {earliest} at the earliest");
-        return Ok(Err(reason));
+        let diagnostic =
+            format!("the notice period is {FORK_NOTICE_SECONDS_MIN} seconds, so the earliest time is {earliest}");
+        return Ok(Err(invalid(ProposalFault::ForkTooSoon).with_diagnostic(diagnostic)));
     }
     Ok(Ok(()))
 }
@@ -188,73 +190,80 @@ fn gateway_list(frame: &mut Frame<'_>) -> Result<Vec<Address>, PrecompileError> 
     let count = gateway_count(frame)?;
     let first = frame.elements(GATEWAY_LIST)?;
     let mut list = Vec::new();
-    for place in 0..count {
-        let word = frame.load(GOVERNANCE_ADDRESS, offset(first, place))?;
+    for index in 0..count {
+        let word = frame.load(GOVERNANCE_ADDRESS, offset(first, index))?;
         list.push(Address::from_word(B256::from(word)));
     }
     Ok(list)
 }
 
-fn serves_at(frame: &mut Frame<'_>, account: Address, number: u64) -> Result<bool, PrecompileError> {
+fn is_gateway_at(frame: &mut Frame<'_>, account: Address, number: u64) -> Result<bool, PrecompileError> {
     let slot = frame.mapping_of_account(GATEWAYS, account)?;
-    Ok(timeline::at(frame, slot, number)?.is_some_and(|serves| !serves.is_zero()))
+    Ok(timeline::at(frame, slot, number)?.is_some_and(|enabled| !enabled.is_zero()))
 }
 
-/// The chain's gateways in a block, in the order in which they joined.
+/// Returns the chain's gateways in a block, in the order in which they were added.
 pub fn gateways_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<Address>, PrecompileError> {
     let mut gateways = Vec::new();
     for account in gateway_list(frame)? {
-        if serves_at(frame, account, number)? {
+        if is_gateway_at(frame, account, number)? {
             gateways.push(account);
         }
     }
     Ok(gateways)
 }
 
-fn check_gateway(frame: &mut Frame<'_>, account: Address, serves: bool) -> Result<Result<(), String>, PrecompileError> {
+fn check_gateway(frame: &mut Frame<'_>, account: Address, enabled: bool) -> Result<Validation, PrecompileError> {
     if let Err(reason) = check_account(account) {
         return Ok(Err(reason));
     }
-    // As they will be once every change so far holds.
+    // Include the changes that are enacted but not yet in effect.
     let gateways = gateways_at(frame, u64::MAX)?;
-    Ok(match (serves, gateways.contains(&account)) {
-        (true, true) => Err(format!("{account} is a gateway already")),
-        (false, false) => Err(format!("{account} is no gateway")),
-        (true, false) if gateways.len() >= GATEWAYS_MAX => Err(format!("the chain has {GATEWAYS_MAX} gateways")),
+    Ok(match (enabled, gateways.contains(&account)) {
+        (true, true) => Err(invalid(ProposalFault::AlreadyGateway).with_diagnostic(account)),
+        (false, false) => Err(invalid(ProposalFault::NotGateway).with_diagnostic(account)),
+        (true, false) if gateways.len() >= GATEWAYS_MAX => {
+            Err(invalid(ProposalFault::TooManyGateways)
+                .with_diagnostic(format!("the chain has {GATEWAYS_MAX} gateways")))
+        }
         _ => Ok(()),
     })
 }
 
-fn set_gateway(frame: &mut Frame<'_>, account: Address, serves: bool, from_block: u64) -> Result<(), PrecompileError> {
+fn set_gateway(frame: &mut Frame<'_>, account: Address, enabled: bool, from_block: u64) -> Result<(), PrecompileError> {
     let slot = frame.mapping_of_account(GATEWAYS, account)?;
     if timeline::latest(frame, slot)?.is_none() {
-        let place = free_place(frame)?;
+        let index = free_index(frame)?;
         let first = frame.elements(GATEWAY_LIST)?;
-        frame.store(GOVERNANCE_ADDRESS, offset(first, place), address_word(account))?;
-        let count = gateway_count(frame)?.max(place.saturating_add(1));
+        frame.store(GOVERNANCE_ADDRESS, offset(first, index), address_word(account))?;
+        let count = gateway_count(frame)?.max(index.saturating_add(1));
         frame.store(GOVERNANCE_ADDRESS, GATEWAY_LIST, U256::from(count))?;
     }
-    timeline::set(frame, slot, from_block, U256::from(serves))
+    timeline::set(frame, slot, from_block, U256::from(enabled))
 }
 
-/// A place in the list: at its end, or, when the list is as long as it may get, that of one who left.
-fn free_place(frame: &mut Frame<'_>) -> Result<u64, PrecompileError> {
+/// Returns the list index for a new gateway. It is the end of the list or, if the list is full, the index of a removed
+/// gateway.
+fn free_index(frame: &mut Frame<'_>) -> Result<u64, PrecompileError> {
     let list = gateway_list(frame)?;
     let number = frame.call().block_number;
     if list.len() >= GATEWAYS_MAX {
-        for (place, account) in (0u64..).zip(list.iter()) {
-            if !serves_at(frame, *account, number)? && !serves_at(frame, *account, u64::MAX)? {
+        for (index, account) in (0u64..).zip(list.iter()) {
+            if !is_gateway_at(frame, *account, number)? && !is_gateway_at(frame, *account, u64::MAX)? {
                 let slot = frame.mapping_of_account(GATEWAYS, *account)?;
-                // Its timeline begins anew should it come back.
+                // Reset the timeline, so that the account gets a new index if it is added again.
                 frame.store(GOVERNANCE_ADDRESS, slot, U256::ZERO)?;
-                return Ok(place);
+                return Ok(index);
             }
         }
     }
     Ok(u64::try_from(list.len()).unwrap_or(u64::MAX))
 }
 
-/// What an account may do in a block: everything where permissions are off; validators always. Who is invited may send.
+/// Returns the permission bits of an account in a block.
+///
+/// Validators have all permissions, as does every account on a chain without permissions. An invited consensus key may
+/// send transactions.
 pub fn permissions_at(frame: &mut Frame<'_>, account: Address, number: u64) -> Result<u8, PrecompileError> {
     if frame.call().chain.permissions == PermissionRule::Off {
         return Ok(PERMISSIONS_ALL);
@@ -264,15 +273,15 @@ pub fn permissions_at(frame: &mut Frame<'_>, account: Address, number: u64) -> R
     if voted == PERMISSIONS_ALL {
         return Ok(voted);
     }
-    // Whoever votes must be able to send the vote.
+    // A validator must always be able to send its vote.
     if validators::set_at(frame, number)?.iter().any(|v| v.account == account) {
         return Ok(PERMISSIONS_ALL);
     }
-    let is_invited = !invitations::of(frame, account)?.is_zero();
+    let is_invited = !invitations::invited_proposal(frame, account)?.is_zero();
     Ok(if is_invited { voted | PERMISSION_SEND } else { voted })
 }
 
-/// When a vote lets a precompile begin, unix seconds; `None`: no vote did.
+/// Returns the Unix time at which a proposal activates a precompile, or `None` if no proposal has scheduled it.
 pub fn fork_time(frame: &mut Frame<'_>, address: Address, number: u64) -> Result<Option<u64>, PrecompileError> {
     let Some((name, _)) = FORK_NAMES.iter().find(|(_, known)| *known == address) else { return Ok(None) };
     let slot = frame.mapping(FORKS, keccak256(name))?;

@@ -1,34 +1,34 @@
-//! Governance: the validators' votes on who validates, gateways, parameters, permissions and forks.
+//! The Governance precompile: validators vote on the validator set, gateways, parameters, permissions and forks.
 //!
 //! ```text
-//! propose, vote --> votes at their power now --> more than 2/3 --> enact --> timelines, validator sets
-//!                                                  |       |                   (from block N + 2)
-//!                                                  |       '--> Waiting (too much power for one block) --> a later
-//!                                                  |            block's tail enacts it
-//!                                                  '--> a new key: its own vote is the last (invitations.rs)
+//! propose, vote --> tally at current power --> more than 2/3 --> enact --> timelines, validator sets
+//!                                                |       |                   (from block N + 2)
+//!                                                |       '--> Waiting (too much power changes in one block) -->
+//!                                                |            enacted in the end-of-block phase of a later block
+//!                                                '--> a new consensus key must confirm first (invitations.rs)
 //! ```
 //!
-//! Storage of the account, in Solidity's layout:
+//! The account's storage follows Solidity's layout:
 //!
 //! ```text
 //! slot  content
-//! 0     uint256 number of proposals; ids count from 1
+//! 0     uint256 number of proposals; IDs start at 1
 //! 1     mapping(uint256 id => Proposal)              proposals.rs
-//! 2     mapping(uint256 id => mapping(address => uint8 vote)), 1 in favour, 2 against
-//! 3     waiting proposals: uint64 next to take, uint64 next free place
-//! 4     mapping(uint64 place => uint256 id)
-//! 5     uint256 number of validator sets since the genesis
-//! 6     mapping(uint256 number => Validator sets)    validators.rs
+//! 2     mapping(uint256 id => mapping(address => uint8 vote)), 1 in favor, 2 against
+//! 3     queue of waiting proposals: uint64 head, uint64 tail
+//! 4     mapping(uint64 queue index => uint256 id)
+//! 5     uint256 number of validator sets since genesis
+//! 6     mapping(uint256 number => validator set)     validators.rs
 //! 7     mapping(bytes32 parameter => Timeline)       timeline.rs
 //! 8     mapping(address => Timeline) permissions
-//! 9     address[] gateways that the chain has or had
-//! 10    mapping(address => Timeline) whether it is a gateway
-//! 11    mapping(bytes32 fork => Timeline) its time, unix seconds
-//! 12    mapping(address key => uint256 id) the proposal that waits for the vote of a new key
+//! 9     address[] current and former gateways
+//! 10    mapping(address => Timeline) whether the account is a gateway
+//! 11    mapping(bytes32 fork => Timeline) activation time in Unix seconds
+//! 12    mapping(address key => uint256 id) the proposal that a new key is invited to confirm
 //! ```
 //!
-//! Empty storage means what the chain specification says: the genesis state holds nothing of governance, and the
-//! precompile may start at any block.
+//! Empty storage stands for the values in the chain specification. The genesis state therefore contains no governance
+//! data, and the precompile can be activated at any block.
 mod actions;
 mod invitations;
 mod parameters;
@@ -42,17 +42,17 @@ pub(crate) use parameters::{Parameter, value_at};
 pub use proposals::{enact_waiting, invitation_of, waiting_that_fits};
 pub use validators::set_at;
 
-use crate::{Access, Frame, Precompile, PrecompileError};
+use crate::{Access, Frame, Precompile, PrecompileError, PrecompileRevert};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS, PAGE_ENTRIES_MAX};
-use pervade_contracts::IGovernance;
+use pervade_contracts::IGovernance::{self, ProposalFault};
 
 const PROPOSAL_COUNT: U256 = U256::ZERO;
 const PROPOSALS: U256 = U256::from_limbs([1, 0, 0, 0]);
 const VOTES: U256 = U256::from_limbs([2, 0, 0, 0]);
 const WAITING: U256 = U256::from_limbs([3, 0, 0, 0]);
-const WAITING_PLACES: U256 = U256::from_limbs([4, 0, 0, 0]);
+const WAITING_IDS: U256 = U256::from_limbs([4, 0, 0, 0]);
 const SET_COUNT: U256 = U256::from_limbs([5, 0, 0, 0]);
 const SETS: U256 = U256::from_limbs([6, 0, 0, 0]);
 const PARAMETERS: U256 = U256::from_limbs([7, 0, 0, 0]);
@@ -62,43 +62,52 @@ const GATEWAYS: U256 = U256::from_limbs([10, 0, 0, 0]);
 const FORKS: U256 = U256::from_limbs([11, 0, 0, 0]);
 const INVITATIONS: U256 = U256::from_limbs([12, 0, 0, 0]);
 
-/// The precompile.
+/// The result of validating a proposal.
+///
+/// It is separate from [`PrecompileError`] because an invalid proposal only reverts when it is created. If it has become
+/// invalid by the time it passes, it is marked as rejected.
+type Validation<T = ()> = Result<T, PrecompileRevert>;
+
+fn invalid(fault: ProposalFault) -> PrecompileRevert {
+    PrecompileRevert::new(&IGovernance::InvalidProposal { fault })
+}
+
+/// The Governance precompile.
 pub struct Governance;
 
 impl Precompile for Governance {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
         use IGovernance as abi;
         match frame.selector()? {
-            abi::validatorsCall::SELECTOR => frame.answer(Access::View, |frame, _: abi::validatorsCall| {
-                Ok(answer_set(set_at(frame, frame.call().block_number)?))
+            abi::validatorsCall::SELECTOR => frame.dispatch(Access::View, |frame, _: abi::validatorsCall| {
+                Ok(to_abi_validators(set_at(frame, frame.call().block_number)?))
             }),
-            abi::validatorsAtCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::validatorsAtCall| {
+            abi::validatorsAtCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::validatorsAtCall| {
                 let known = frame.call().block_number.saturating_add(ENACTMENT_DELAY_BLOCKS.saturating_sub(1));
                 let number = u64::try_from(call.blockNumber).ok().filter(|number| *number <= known);
                 let Some(number) = number else {
-                    return Err(PrecompileError::reason(format!("not decided yet; known up to block {known}")));
+                    return Err(PrecompileError::custom(&abi::ValidatorSetUndecided { lastKnown: U256::from(known) }));
                 };
-                Ok(answer_set(set_at(frame, number)?))
+                Ok(to_abi_validators(set_at(frame, number)?))
             }),
-            abi::gatewaysCall::SELECTOR => {
-                frame.answer(Access::View, |frame, _: abi::gatewaysCall| gateways_at(frame, frame.call().block_number))
-            }
-            abi::parameterCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::parameterCall| {
+            abi::gatewaysCall::SELECTOR => frame
+                .dispatch(Access::View, |frame, _: abi::gatewaysCall| gateways_at(frame, frame.call().block_number)),
+            abi::parameterCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::parameterCall| {
                 let Some(parameter) = Parameter::named(call.name) else {
-                    return Err(PrecompileError::reason("unknown parameter"));
+                    return Err(PrecompileError::custom(&abi::UnknownParameter { name: call.name }));
                 };
                 let value = U256::from(value_at(frame, parameter, frame.call().block_number)?);
                 let (minimum, maximum) = parameter.range();
                 Ok(abi::parameterReturn { value, minimum: U256::from(minimum), maximum: U256::from(maximum) })
             }),
-            abi::permissionsOfCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::permissionsOfCall| {
+            abi::permissionsOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::permissionsOfCall| {
                 permissions_at(frame, call.account, frame.call().block_number)
             }),
-            abi::proposeCall::SELECTOR => frame.answer(Access::Write, proposals::propose),
-            abi::voteCall::SELECTOR => frame.answer(Access::Write, proposals::vote),
-            abi::joinCall::SELECTOR => frame.answer(Access::Write, proposals::join),
-            abi::proposalOfCall::SELECTOR => frame.answer(Access::View, proposals::proposal_of),
-            abi::proposalsCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::proposalsCall| {
+            abi::proposeCall::SELECTOR => frame.dispatch(Access::Write, proposals::propose),
+            abi::voteCall::SELECTOR => frame.dispatch(Access::Write, proposals::vote),
+            abi::joinCall::SELECTOR => frame.dispatch(Access::Write, proposals::join),
+            abi::proposalOfCall::SELECTOR => frame.dispatch(Access::View, proposals::proposal_of),
+            abi::proposalsCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::proposalsCall| {
                 let count: u64 = frame.load(GOVERNANCE_ADDRESS, PROPOSAL_COUNT)?.saturating_to();
                 Ok(page_of_ids(count, call.cursor, call.limit))
             }),
@@ -107,13 +116,13 @@ impl Precompile for Governance {
     }
 }
 
-fn answer_set(set: Vec<pervade_chainspec::ValidatorConfig>) -> Vec<IGovernance::Validator> {
-    let answer = |v: pervade_chainspec::ValidatorConfig| IGovernance::Validator {
+fn to_abi_validators(set: Vec<pervade_chainspec::ValidatorConfig>) -> Vec<IGovernance::Validator> {
+    let to_abi = |v: pervade_chainspec::ValidatorConfig| IGovernance::Validator {
         account: v.account,
         publicKey: v.public_key,
         power: v.power,
     };
-    set.into_iter().map(answer).collect()
+    set.into_iter().map(to_abi).collect()
 }
 
 fn page_of_ids(count: u64, cursor: U256, limit: U256) -> IGovernance::proposalsReturn {

@@ -1,30 +1,32 @@
-//! Numbers that votes may change, each inside a fixed range. What was never voted on is as the genesis says.
-use super::{PARAMETERS, timeline};
+//! The chain parameters that proposals can change, each within a fixed range. A parameter has its genesis value until a
+//! proposal changes it.
+use super::{
+    PARAMETERS,
+    ProposalFault::{self, BlockPeriodConflict, GasLimitConflict},
+    Validation, invalid, timeline,
+};
 use crate::{Frame, PrecompileError};
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::{PervadeConfig, params};
 
-const PERIODS_RULE: &str = "emptyBlockPeriodMs must be 0, or not below blockPeriodMs";
-const GAS_RULE: &str = "transactionGasLimit must not be above gasLimit";
-
-/// A number that votes may change.
+/// A chain parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Parameter {
-    /// Gas limit of blocks.
+    /// The block gas limit.
     GasLimit,
-    /// Most gas of a transaction.
+    /// The transaction gas limit.
     TransactionGasLimit,
-    /// Shortest time between blocks with transactions, milliseconds.
+    /// The minimum time between blocks with transactions, in milliseconds.
     BlockPeriodMs,
-    /// Longest time without a block, milliseconds.
+    /// The maximum time without a block, in milliseconds.
     EmptyBlockPeriodMs,
-    /// Share of the gas limit for system transactions, percent.
+    /// The percentage of the block gas limit that is reserved for system transactions.
     SystemGasSharePercent,
-    /// What a request pays to those who answer it, wei.
+    /// The fee in wei that a request pays to the gateways and the relayer that settle it.
     FetchFee,
-    /// How long the result of a parked callback is kept, seconds.
+    /// The number of seconds for which the result of a parked request is retained.
     ParkedSeconds,
-    /// Gas of a payer's callbacks in a period, where gas has no price.
+    /// The gas that a payer's scheduled calls may use per period on a chain with free gas.
     QuotaGas,
 }
 
@@ -40,7 +42,7 @@ impl Parameter {
         Self::QuotaGas,
     ];
 
-    /// Its name on the chain, ASCII.
+    /// Returns the parameter's on-chain name.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::GasLimit => "gasLimit",
@@ -54,17 +56,17 @@ impl Parameter {
         }
     }
 
-    /// The parameter of this name, which is filled up with zeros on the right.
+    /// Looks up a parameter by its name, right-padded with zeros.
     pub(crate) fn named(name: B256) -> Option<Self> {
         Self::ALL.into_iter().find(|parameter| parameter.key() == name)
     }
 
-    /// Its name as a word.
+    /// Returns the parameter's name, right-padded with zeros.
     pub(crate) fn key(self) -> B256 {
         B256::right_padding_from(self.name().as_bytes())
     }
 
-    /// The least and the greatest value.
+    /// Returns the minimum and maximum value.
     pub(crate) const fn range(self) -> (u64, u64) {
         match self {
             Self::GasLimit => (params::GAS_LIMIT_MIN, params::GAS_LIMIT_MAX),
@@ -92,14 +94,14 @@ impl Parameter {
     }
 }
 
-/// A parameter's value in a block.
+/// Returns the value of a parameter in a block.
 pub(crate) fn value_at(frame: &mut Frame<'_>, parameter: Parameter, number: u64) -> Result<u64, PrecompileError> {
     let slot = frame.mapping(PARAMETERS, parameter.key())?;
     let voted = timeline::at(frame, slot, number)?;
     Ok(voted.map_or_else(|| parameter.genesis(frame.call().chain), |value| value.saturating_to()))
 }
 
-/// The chain's settings as they are in a block.
+/// Returns the chain's configuration with the parameter values of a block.
 pub fn settings_at(frame: &mut Frame<'_>, number: u64) -> Result<PervadeConfig, PrecompileError> {
     let mut settings = frame.call().chain.clone();
     settings.gas_limit = value_at(frame, Parameter::GasLimit, number)?;
@@ -110,35 +112,40 @@ pub fn settings_at(frame: &mut Frame<'_>, number: u64) -> Result<PervadeConfig, 
     Ok(settings)
 }
 
-/// Whether a parameter may take this value now: its range, and what it has to do with others.
+/// Validates a new value against the parameter's range and against related parameters.
 pub(super) fn check(
     frame: &mut Frame<'_>,
     parameter: Parameter,
     value: U256,
-) -> Result<Result<u64, String>, PrecompileError> {
+) -> Result<Validation<u64>, PrecompileError> {
     let (minimum, maximum) = parameter.range();
     let name = parameter.name();
     let Some(value) = u64::try_from(value).ok().filter(|value| (minimum..=maximum).contains(value)) else {
-        return Ok(Err(format!("{name} must be {minimum} to {maximum}")));
+        let diagnostic = format!("{name} must be {minimum} to {maximum}");
+        return Ok(Err(invalid(ProposalFault::ParameterOutOfRange).with_diagnostic(diagnostic)));
     };
-    // What the other one will be once every change so far holds.
+    // Compare with the other parameter's value after all enacted changes have taken effect.
     let mut latest = |other| value_at(frame, other, u64::MAX);
-    let (holds, rule) = match parameter {
-        Parameter::BlockPeriodMs => (may_follow(latest(Parameter::EmptyBlockPeriodMs)?, value), PERIODS_RULE),
-        Parameter::EmptyBlockPeriodMs => (may_follow(value, latest(Parameter::BlockPeriodMs)?), PERIODS_RULE),
-        Parameter::GasLimit => (latest(Parameter::TransactionGasLimit)? <= value, GAS_RULE),
-        Parameter::TransactionGasLimit => (value <= latest(Parameter::GasLimit)?, GAS_RULE),
+    let (is_consistent, fault) = match parameter {
+        Parameter::BlockPeriodMs => {
+            (periods_are_consistent(latest(Parameter::EmptyBlockPeriodMs)?, value), BlockPeriodConflict)
+        }
+        Parameter::EmptyBlockPeriodMs => {
+            (periods_are_consistent(value, latest(Parameter::BlockPeriodMs)?), BlockPeriodConflict)
+        }
+        Parameter::GasLimit => (latest(Parameter::TransactionGasLimit)? <= value, GasLimitConflict),
+        Parameter::TransactionGasLimit => (value <= latest(Parameter::GasLimit)?, GasLimitConflict),
         _ => return Ok(Ok(value)),
     };
-    Ok(if holds { Ok(value) } else { Err(rule.to_owned()) })
+    Ok(if is_consistent { Ok(value) } else { Err(invalid(fault)) })
 }
 
-/// Whether an empty block may be due after this time where the shortest time between blocks is `period_ms`.
-fn may_follow(empty_ms: u64, period_ms: u64) -> bool {
+/// Returns whether the empty block period is disabled or at least as long as the block period.
+fn periods_are_consistent(empty_ms: u64, period_ms: u64) -> bool {
     empty_ms == 0 || empty_ms >= period_ms
 }
 
-/// Sets a parameter from a block on.
+/// Sets the value that a parameter has from `from_block` onward.
 pub(super) fn set(
     frame: &mut Frame<'_>,
     parameter: Parameter,

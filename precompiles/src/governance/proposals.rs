@@ -1,21 +1,24 @@
-//! Proposals: made by validators, decided as soon as the votes suffice.
+//! Proposals and votes. A proposal is decided as soon as it has enough votes for or against it.
 //!
 //! ```text
 //! Proposal at keccak256(id . 1):
-//!   +0  bits 0-159 proposer, 160-167 action, 168-175 status, 176-239 expiry (unix seconds)
+//!   +0  bits 0-159 proposer, 160-167 action, 168-175 status, 176-239 expiry (Unix seconds)
 //!   +1  bytes arguments
-//!   +2  bits 0-63 power in favour, 64-127 power against; kept when it is closed
+//!   +2  bits 0-63 power in favor, 64-127 power against; written when the proposal is closed
 //! ```
-//! Statuses are those of the interface; an open proposal past its expiry counts as expired without a write.
+//!
+//! The status is an `IGovernance.ProposalStatus`. `Expired` is never stored, but derived from the expiry of an open
+//! proposal.
 use super::{
-    IGovernance::{self, Action, ProposalStatus},
-    PROPOSAL_COUNT, PROPOSALS, VOTES, WAITING, WAITING_PLACES,
-    actions::{Change, Outcome},
-    invitations,
+    IGovernance::{self, Action, ProposalFault, ProposalStatus},
+    PROPOSAL_COUNT, PROPOSALS, VOTES, WAITING, WAITING_IDS,
+    actions::{Change, Enactment},
+    invalid, invitations,
     validators::set_at,
 };
 use crate::{
     Frame, PrecompileError,
+    error::not_authorized,
     slots::{Field, offset},
 };
 use alloy_primitives::{Address, U256};
@@ -29,7 +32,7 @@ const POWER_FOR: Field = Field::new(0, 64);
 const POWER_AGAINST: Field = Field::new(64, 64);
 const QUEUE_HEAD: Field = Field::new(0, 64);
 const QUEUE_TAIL: Field = Field::new(64, 64);
-const IN_FAVOUR: U256 = U256::ONE;
+const IN_FAVOR: U256 = U256::ONE;
 const AGAINST: U256 = U256::from_limbs([2, 0, 0, 0]);
 
 type Result<T> = std::result::Result<T, PrecompileError>;
@@ -49,12 +52,12 @@ impl Proposal {
         }
     }
 
-    /// One that can be voted on.
+    /// Loads a proposal that still accepts votes.
     fn load_open(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
         let proposal = Self::load(frame, id)?;
         match proposal.status(frame) {
             ProposalStatus::Open => Ok(proposal),
-            status => Err(PrecompileError::custom(&IGovernance::WrongStatus { status })),
+            status => Err(PrecompileError::custom(&IGovernance::ProposalNotOpen { status })),
         }
     }
 
@@ -83,24 +86,24 @@ impl Proposal {
     }
 }
 
-/// Votes as they count now: power in favour, against, and of the whole set.
+/// The voting power for and against a proposal, and the total power of the validator set.
 struct Tally {
-    in_favour: u64,
+    in_favor: u64,
     against: u64,
     total: u64,
 }
 
 impl Tally {
-    /// Looks at each validator's vote: what counts is the power of this moment, and former validators' votes do not.
+    /// Counts the votes with the current validator set and powers. Votes of former validators are ignored.
     fn count(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
         let votes = frame.mapping_of(VOTES, id)?;
-        let mut tally = Self { in_favour: 0, against: 0, total: 0 };
+        let mut tally = Self { in_favor: 0, against: 0, total: 0 };
         for validator in set_at(frame, frame.call().block_number)? {
             let slot = frame.mapping_of_account(votes, validator.account)?;
             let vote = frame.load(GOVERNANCE_ADDRESS, slot)?;
             tally.total = tally.total.saturating_add(validator.power);
-            if vote == IN_FAVOUR {
-                tally.in_favour = tally.in_favour.saturating_add(validator.power);
+            if vote == IN_FAVOR {
+                tally.in_favor = tally.in_favor.saturating_add(validator.power);
             } else if vote == AGAINST {
                 tally.against = tally.against.saturating_add(validator.power);
             }
@@ -108,42 +111,38 @@ impl Tally {
         Ok(tally)
     }
 
-    /// More than two thirds. A set's power is far below what `* 3` could overflow.
-    fn carries(&self) -> bool {
-        self.in_favour.saturating_mul(3) > self.total.saturating_mul(2)
+    /// Returns whether more than two thirds are in favor. The total power is far too small for `* 3` to overflow.
+    fn has_passed(&self) -> bool {
+        self.in_favor.saturating_mul(3) > self.total.saturating_mul(2)
     }
 
-    /// Two thirds cannot be exceeded any more.
+    /// Returns whether the proposal can no longer reach more than two thirds.
     fn is_lost(&self) -> bool {
         self.total.saturating_sub(self.against).saturating_mul(3) <= self.total.saturating_mul(2)
     }
 
     fn word(&self) -> U256 {
-        POWER_AGAINST.set_u64(POWER_FOR.set_u64(U256::ZERO, self.in_favour), self.against)
+        POWER_AGAINST.set_u64(POWER_FOR.set_u64(U256::ZERO, self.in_favor), self.against)
     }
 }
 
 pub(super) fn propose(frame: &mut Frame<'_>, call: IGovernance::proposeCall) -> Result<U256> {
     let proposer = authorized(frame)?;
-    let invalid =
-        |reason: &str| Err(PrecompileError::custom(&IGovernance::InvalidProposal { reason: reason.to_owned() }));
+    let reject = |revert| Err(PrecompileError::Revert(revert));
     if call.arguments.len() > PROPOSAL_ARGUMENTS_BYTES_MAX {
-        return invalid(&format!("arguments of more than {PROPOSAL_ARGUMENTS_BYTES_MAX} bytes"));
+        let diagnostic = format!("they have more than {PROPOSAL_ARGUMENTS_BYTES_MAX} bytes");
+        return reject(invalid(ProposalFault::ArgumentsTooLong).with_diagnostic(diagnostic));
     }
     let now = frame.call().block_timestamp;
     if call.expiry <= now {
-        return invalid("expired before anybody can vote");
+        return reject(invalid(ProposalFault::ExpiryPassed));
     }
     if call.expiry.saturating_sub(now) > PROPOSAL_SECONDS_MAX {
-        return invalid(&format!("expires in more than {PROPOSAL_SECONDS_MAX} seconds"));
+        let diagnostic = format!("it expires in more than {PROPOSAL_SECONDS_MAX} seconds");
+        return reject(invalid(ProposalFault::ExpiryTooLate).with_diagnostic(diagnostic));
     }
-    let change = match Change::decode(call.action, &call.arguments) {
-        Ok(change) => change,
-        Err(reason) => return invalid(&reason),
-    };
-    if let Err(reason) = change.check(frame)? {
-        return invalid(&reason);
-    }
+    let change = Change::decode(call.action, &call.arguments).map_err(PrecompileError::Revert)?;
+    change.check(frame)?.map_err(PrecompileError::Revert)?;
     let id = frame.load(GOVERNANCE_ADDRESS, PROPOSAL_COUNT)?.saturating_add(U256::ONE);
     frame.store(GOVERNANCE_ADDRESS, PROPOSAL_COUNT, id)?;
     let slot = frame.mapping_of(PROPOSALS, id)?;
@@ -171,18 +170,21 @@ pub(super) fn vote(frame: &mut Frame<'_>, call: IGovernance::voteCall) -> Result
     Ok(IGovernance::voteReturn {})
 }
 
-/// The vote of a new key in favour of itself. Nobody else's, so that a signer needs to know nothing of who is a validator.
+/// Confirms a proposal on behalf of the new key that it invited.
+///
+/// This never casts a validator's vote, so a remote signer can sign it without knowing the validator set.
 pub(super) fn join(frame: &mut Frame<'_>, call: IGovernance::joinCall) -> Result<IGovernance::joinReturn> {
     let caller = frame.call().caller;
     if !invitations::is_invited(frame, caller, call.proposalId)? {
-        return Err(PrecompileError::custom(&IGovernance::NotAuthorized { caller }));
+        return Err(not_authorized(caller));
     }
     let proposal = Proposal::load_open(frame, call.proposalId)?;
     accept(frame, call.proposalId, proposal, caller, true)?;
     Ok(IGovernance::joinReturn {})
 }
 
-/// The last word of a new key. If its proposal does not carry any more, the next vote that makes it carry invites it again.
+/// Applies the vote of an invited key. If the proposal has lost its majority, the next vote that restores it invites
+/// the key again.
 fn accept(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal, key: Address, support: bool) -> Result<()> {
     frame.emit(GOVERNANCE_ADDRESS, &IGovernance::Voted { proposalId: id, account: key, support })?;
     invitations::set(frame, key, U256::ZERO)?;
@@ -191,12 +193,12 @@ fn accept(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal, key: Address,
         frame.store(GOVERNANCE_ADDRESS, offset(proposal.slot, 2), tally.word())?;
         return proposal.set_status(frame, ProposalStatus::Rejected);
     }
-    if tally.carries() { carry_out(frame, id, proposal, &tally) } else { Ok(()) }
+    if tally.has_passed() { enact_or_queue(frame, id, proposal, &tally) } else { Ok(()) }
 }
 
-/// The open proposal that waits for the vote of a new key, and its expiry, Unix seconds.
+/// Returns the ID and the expiry (Unix seconds) of the open proposal that a new key is invited to confirm.
 pub fn invitation_of(frame: &mut Frame<'_>, key: Address) -> Result<Option<(U256, u64)>> {
-    let id = invitations::of(frame, key)?;
+    let id = invitations::invited_proposal(frame, key)?;
     if id.is_zero() {
         return Ok(None);
     }
@@ -209,7 +211,7 @@ fn authorized(frame: &mut Frame<'_>) -> Result<Address> {
     let caller = frame.call().caller;
     match set_at(frame, frame.call().block_number)?.iter().any(|validator| validator.account == caller) {
         true => Ok(caller),
-        false => Err(PrecompileError::custom(&IGovernance::NotAuthorized { caller })),
+        false => Err(not_authorized(caller)),
     }
 }
 
@@ -219,47 +221,47 @@ fn cast(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal, account: Addres
     if !frame.load(GOVERNANCE_ADDRESS, slot)?.is_zero() {
         return Err(PrecompileError::custom(&IGovernance::AlreadyVoted { account }));
     }
-    frame.store(GOVERNANCE_ADDRESS, slot, if support { IN_FAVOUR } else { AGAINST })?;
+    frame.store(GOVERNANCE_ADDRESS, slot, if support { IN_FAVOR } else { AGAINST })?;
     frame.emit(GOVERNANCE_ADDRESS, &IGovernance::Voted { proposalId: id, account, support })?;
     let tally = Tally::count(frame, id)?;
     if tally.is_lost() {
         frame.store(GOVERNANCE_ADDRESS, offset(proposal.slot, 2), tally.word())?;
         return proposal.set_status(frame, ProposalStatus::Rejected);
     }
-    if !tally.carries() {
+    if !tally.has_passed() {
         return Ok(());
     }
     if let Some(change) = proposal.change(frame)?
-        && let Some(key) = invitations::newcomer(frame, &change)?
+        && let Some(key) = invitations::new_key(frame, &change)?
     {
         return invitations::set(frame, key, id);
     }
-    carry_out(frame, id, proposal, &tally)
+    enact_or_queue(frame, id, proposal, &tally)
 }
 
-/// Enacts a proposal that has all votes it needs, or has it wait for its turn.
-fn carry_out(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal, tally: &Tally) -> Result<()> {
-    // In their order: nobody overtakes those who wait.
+/// Enacts a proposal that has passed, or queues it if it must wait.
+fn enact_or_queue(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal, tally: &Tally) -> Result<()> {
+    // Validator changes are enacted in order, so this one must not overtake those that are waiting.
     let queue = frame.load(GOVERNANCE_ADDRESS, WAITING)?;
     let others_wait = QUEUE_HEAD.get(queue) != QUEUE_TAIL.get(queue) && proposal.action() == Action::SetValidator;
     if others_wait {
         return wait(frame, id, proposal);
     }
     match enact(frame, id, &mut proposal, tally)? {
-        Outcome::MustWait => wait(frame, id, proposal),
+        Enactment::MustWait => wait(frame, id, proposal),
         _ => Ok(()),
     }
 }
 
-fn enact(frame: &mut Frame<'_>, id: U256, proposal: &mut Proposal, tally: &Tally) -> Result<Outcome> {
+fn enact(frame: &mut Frame<'_>, id: U256, proposal: &mut Proposal, tally: &Tally) -> Result<Enactment> {
     let outcome = match proposal.change(frame)? {
         Some(change) => change.enact(frame)?,
-        None => Outcome::Void,
+        None => Enactment::Obsolete,
     };
     match &outcome {
-        Outcome::MustWait => return Ok(outcome),
-        Outcome::Void => proposal.set_status(frame, ProposalStatus::Rejected)?,
-        Outcome::Enacted(block) => {
+        Enactment::MustWait => return Ok(outcome),
+        Enactment::Obsolete => proposal.set_status(frame, ProposalStatus::Rejected)?,
+        Enactment::Enacted(block) => {
             proposal.set_status(frame, ProposalStatus::Enacted)?;
             let effective = U256::from(*block);
             frame.emit(GOVERNANCE_ADDRESS, &IGovernance::Enacted { proposalId: id, effectiveBlock: effective })?;
@@ -273,23 +275,23 @@ fn wait(frame: &mut Frame<'_>, id: U256, mut proposal: Proposal) -> Result<()> {
     proposal.set_status(frame, ProposalStatus::Waiting)?;
     let queue = frame.load(GOVERNANCE_ADDRESS, WAITING)?;
     let tail = QUEUE_TAIL.get(queue);
-    let place = frame.mapping_of(WAITING_PLACES, tail)?;
-    frame.store(GOVERNANCE_ADDRESS, place, id)?;
+    let entry_slot = frame.mapping_of(WAITING_IDS, tail)?;
+    frame.store(GOVERNANCE_ADDRESS, entry_slot, id)?;
     frame.store(GOVERNANCE_ADDRESS, WAITING, QUEUE_TAIL.set(queue, tail.saturating_add(U256::ONE)))
 }
 
-/// The proposal that has waited longest, if its turn has come: its change fits into this block, or it does not carry
-/// any more.
+/// Returns the oldest waiting proposal if it can leave the queue, because it fits in this block or has lost its
+/// majority.
 pub fn waiting_that_fits(frame: &mut Frame<'_>) -> Result<Option<U256>> {
     let queue = frame.load(GOVERNANCE_ADDRESS, WAITING)?;
     let head = QUEUE_HEAD.get(queue);
     if head == QUEUE_TAIL.get(queue) {
         return Ok(None);
     }
-    let place = frame.mapping_of(WAITING_PLACES, head)?;
-    let id = frame.load(GOVERNANCE_ADDRESS, place)?;
+    let entry_slot = frame.mapping_of(WAITING_IDS, head)?;
+    let id = frame.load(GOVERNANCE_ADDRESS, entry_slot)?;
     let proposal = Proposal::load(frame, id)?;
-    if !Tally::count(frame, id)?.carries() {
+    if !Tally::count(frame, id)?.has_passed() {
         return Ok(Some(id));
     }
     let Some(Change::Validator { account, public_key, power }) = proposal.change(frame)? else { return Ok(Some(id)) };
@@ -297,23 +299,23 @@ pub fn waiting_that_fits(frame: &mut Frame<'_>) -> Result<Option<U256>> {
     let before = set_at(frame, next)?;
     let (_, latest) = super::validators::latest(frame)?;
     let after = super::validators::changed(frame, &latest, account, &public_key, power)?;
-    // What cannot be any more is taken off the queue.
+    // A change that has become invalid also leaves the queue.
     let fits = after.map_or(true, |after| {
         super::validators::may_follow(&before, &after) || !super::validators::may_follow(&latest, &after)
     });
     Ok(fits.then_some(id))
 }
 
-/// Enacts the proposal that [`waiting_that_fits`] named, in the block's tail.
+/// Processes the proposal that [`waiting_that_fits`] returned. This runs in the end-of-block phase.
 pub fn enact_waiting(frame: &mut Frame<'_>, id: U256) -> Result<()> {
     let queue = frame.load(GOVERNANCE_ADDRESS, WAITING)?;
     let head = QUEUE_HEAD.get(queue);
     frame.store(GOVERNANCE_ADDRESS, WAITING, QUEUE_HEAD.set(queue, head.saturating_add(U256::ONE)))?;
-    let place = frame.mapping_of(WAITING_PLACES, head)?;
-    frame.store(GOVERNANCE_ADDRESS, place, U256::ZERO)?;
+    let entry_slot = frame.mapping_of(WAITING_IDS, head)?;
+    frame.store(GOVERNANCE_ADDRESS, entry_slot, U256::ZERO)?;
     let mut proposal = Proposal::load(frame, id)?;
     let tally = Tally::count(frame, id)?;
-    if !tally.carries() {
+    if !tally.has_passed() {
         return proposal.set_status(frame, ProposalStatus::Open);
     }
     enact(frame, id, &mut proposal, &tally).map(|_| ())

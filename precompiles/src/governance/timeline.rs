@@ -1,12 +1,13 @@
-//! Values that change at a block: what a vote set holds from a later block on, and what held before is still known.
+//! Timelines, which record the value of a setting for every block, including changes that take effect later.
 //!
-//! A timeline is a dynamic array: its length in its slot `p`, entry i at `keccak256(p) + i`:
+//! A timeline is a dynamic array with its length in slot `p` and entry i at `keccak256(p) + i`:
 //!
 //! ```text
 //! bits 0-191     the value
-//! bits 192-255   first block in which it holds
+//! bits 192-255   the first block in which it applies
 //! ```
-//! Entries ascend by block. At most the last two can lie ahead, so a look at the end is enough.
+//!
+//! Entries are sorted by block. At most the last two lie in the future, so lookups scan from the end.
 use crate::{
     Frame, PrecompileError,
     slots::{Field, offset},
@@ -17,15 +18,15 @@ use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 const VALUE: Field = Field::new(0, 192);
 const FROM_BLOCK: Field = Field::new(192, 64);
 
-/// The value that holds in a block; `None` if none was set by then.
+/// Returns the value that applies in a block, or `None` if none had been set by then.
 pub(super) fn at(frame: &mut Frame<'_>, slot: U256, number: u64) -> Result<Option<U256>, PrecompileError> {
     let length: u64 = frame.load(GOVERNANCE_ADDRESS, slot)?.saturating_to();
     if length == 0 {
         return Ok(None);
     }
     let first = frame.elements(slot)?;
-    for place in (0..length).rev() {
-        let entry = frame.load(GOVERNANCE_ADDRESS, offset(first, place))?;
+    for index in (0..length).rev() {
+        let entry = frame.load(GOVERNANCE_ADDRESS, offset(first, index))?;
         if FROM_BLOCK.get_u64(entry) <= number {
             return Ok(Some(VALUE.get(entry)));
         }
@@ -33,12 +34,12 @@ pub(super) fn at(frame: &mut Frame<'_>, slot: U256, number: u64) -> Result<Optio
     Ok(None)
 }
 
-/// The value that was set last, whether it holds already or not.
+/// Returns the most recently set value, even if it does not apply yet.
 pub(super) fn latest(frame: &mut Frame<'_>, slot: U256) -> Result<Option<U256>, PrecompileError> {
     at(frame, slot, u64::MAX)
 }
 
-/// Sets the value from a block on, which is not before any that was named earlier.
+/// Sets the value from `from_block` onward. `from_block` must not be lower than in any earlier call.
 pub(super) fn set(frame: &mut Frame<'_>, slot: U256, from_block: u64, value: U256) -> Result<(), PrecompileError> {
     let length: u64 = frame.load(GOVERNANCE_ADDRESS, slot)?.saturating_to();
     let first = frame.elements(slot)?;

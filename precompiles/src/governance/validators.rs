@@ -1,12 +1,12 @@
-//! Validator sets: the genesis names the first one, each change of the set is stored whole.
+//! The history of validator sets. The first set comes from the genesis file, and each later one is stored in full.
 //!
 //! ```text
-//! Set at keccak256(number . 6), numbers from 1:
-//!   +0        bits 0-63 first block that it decides, 64-95 number of validators n
-//!   +1 + 2i   validator i, ascending by account: bits 0-159 account, 160-223 power, 224-231 first byte of its key
+//! Set at keccak256(number . 6), numbered from 1:
+//!   +0        bits 0-63 first block of the set, 64-95 number of validators
+//!   +1 + 2i   validator i, sorted by account: bits 0-159 account, 160-223 power, 224-231 first byte of its key
 //!   +2 + 2i   the other 32 bytes of the key
 //! ```
-use super::{SET_COUNT, SETS};
+use super::{ProposalFault, SET_COUNT, SETS, Validation, invalid};
 use crate::{
     Frame, PrecompileError, prices,
     slots::{Field, offset},
@@ -24,9 +24,9 @@ const ACCOUNT: Field = Field::new(0, 160);
 const POWER: Field = Field::new(160, 64);
 const KEY_HEAD: Field = Field::new(224, 8);
 
-/// The set that decides a block, as far as votes up to now say.
+/// Returns the validator set of a block, according to the proposals enacted so far.
 pub fn set_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>, PrecompileError> {
-    // Asked for mostly at the end: at most two sets lie ahead of any block that runs.
+    // Most queries are for recent blocks, and at most two sets lie in the future, so try the end first.
     let count: u64 = frame.load(GOVERNANCE_ADDRESS, SET_COUNT)?.saturating_to();
     let (mut low, mut high) = (0u64, count);
     if let Some(recent) = count.checked_sub(2)
@@ -35,7 +35,7 @@ pub fn set_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>
     {
         low = recent;
     }
-    // The last set whose first block is not after `number`; 0 is the genesis set.
+    // Binary search for the last set whose first block is at or before `number`. Set 0 is the genesis set.
     while low < high {
         let middle = high.saturating_sub(high.saturating_sub(low) >> 1);
         match head(frame, middle)?.0 <= number {
@@ -46,14 +46,14 @@ pub fn set_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>
     read(frame, low)
 }
 
-/// The set after all changes so far, and the first block that it decides (0: the genesis set).
+/// Returns the first block and the members of the newest set. The first block of the genesis set is 0.
 pub(super) fn latest(frame: &mut Frame<'_>) -> Result<(u64, Vec<ValidatorConfig>), PrecompileError> {
     let count: u64 = frame.load(GOVERNANCE_ADDRESS, SET_COUNT)?.saturating_to();
     let from_block = if count == 0 { 0 } else { head(frame, count)?.0 };
     Ok((from_block, read(frame, count)?))
 }
 
-/// Stores the set that decides blocks from `from_block` on; replaces what an earlier change of the same block stored.
+/// Stores the set that applies from `from_block`, replacing a set that an earlier change stored for the same block.
 pub(super) fn store(frame: &mut Frame<'_>, from_block: u64, set: &[ValidatorConfig]) -> Result<(), PrecompileError> {
     let count: u64 = frame.load(GOVERNANCE_ADDRESS, SET_COUNT)?.saturating_to();
     let replaces = count > 0 && head(frame, count)?.0 == from_block;
@@ -62,12 +62,12 @@ pub(super) fn store(frame: &mut Frame<'_>, from_block: u64, set: &[ValidatorConf
     let length = u64::try_from(set.len()).unwrap_or(u64::MAX);
     let head = COUNT.set_u64(FROM_BLOCK.set_u64(U256::ZERO, from_block), length);
     frame.store(GOVERNANCE_ADDRESS, slot, head)?;
-    for (place, validator) in (0u64..).zip(set) {
+    for (index, validator) in (0u64..).zip(set) {
         let (key_head, key_tail) = validator.public_key.split_at_checked(1).unwrap_or_default();
         let word = ACCOUNT.set_address(U256::ZERO, validator.account);
         let word = POWER.set_u64(word, validator.power);
         let word = KEY_HEAD.set_u64(word, key_head.first().copied().unwrap_or_default().into());
-        let at = place.saturating_mul(2);
+        let at = index.saturating_mul(2);
         frame.store(GOVERNANCE_ADDRESS, offset(slot, at.saturating_add(1)), word)?;
         let tail = U256::try_from_be_slice(key_tail).unwrap_or_default();
         frame.store(GOVERNANCE_ADDRESS, offset(slot, at.saturating_add(2)), tail)?;
@@ -90,8 +90,8 @@ fn read(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>, Prec
     let (_, count) = head(frame, number)?;
     let slot = frame.mapping_of(SETS, U256::from(number))?;
     let mut set = Vec::new();
-    for place in 0..count {
-        let at = place.saturating_mul(2);
+    for index in 0..count {
+        let at = index.saturating_mul(2);
         let word = frame.load(GOVERNANCE_ADDRESS, offset(slot, at.saturating_add(1)))?;
         let tail = frame.load(GOVERNANCE_ADDRESS, offset(slot, at.saturating_add(2)))?;
         let mut public_key = vec![KEY_HEAD.get(word).byte(0)];
@@ -105,31 +105,33 @@ fn read(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>, Prec
     Ok(set)
 }
 
-/// The set with one validator added, reweighed or given another key; removed at power 0.
-///
-/// # Errors
-/// What is wrong with the set that results.
+/// Returns `set` with one validator added, updated or, if `power` is 0, removed. The inner error explains why the
+/// result would be invalid.
 pub(super) fn changed(
     frame: &mut Frame<'_>,
     set: &[ValidatorConfig],
     account: Address,
     public_key: &Bytes,
     power: u64,
-) -> Result<Result<Vec<ValidatorConfig>, String>, PrecompileError> {
+) -> Result<Validation<Vec<ValidatorConfig>>, PrecompileError> {
     let mut after: Vec<_> = set.iter().filter(|validator| validator.account != account).cloned().collect();
     if power > 0 {
         after.push(ValidatorConfig { account, public_key: public_key.clone(), power });
         after.sort_by_key(|validator| validator.account);
     } else if after.len() == set.len() {
-        return Ok(Err(format!("{account} is no validator")));
+        return Ok(Err(invalid(ProposalFault::NotValidator).with_diagnostic(account)));
     }
-    // Each key is checked to be a point of the curve.
+    // Validation checks that each key is a point on the curve.
     frame.charge(prices::SECP256K1_GAS.saturating_mul(u64::try_from(after.len()).unwrap_or(u64::MAX)))?;
-    Ok(check_validator_set(&after).map(|()| after))
+    Ok(check_validator_set(&after)
+        .map(|()| after)
+        .map_err(|reason| invalid(ProposalFault::InvalidValidatorSet).with_diagnostic(reason)))
 }
 
-/// Whether a set may follow another one in the next block: neither what was added nor what was removed is more than a
-/// third of the power. A new key for the same account is both.
+/// Returns whether `after` may follow `before` in the next block.
+///
+/// Neither the added nor the removed power may exceed a third of the total. A new key for the same account counts as
+/// both.
 pub(super) fn may_follow(before: &[ValidatorConfig], after: &[ValidatorConfig]) -> bool {
     if before.len() < POWER_CHANGE_VALIDATORS_MIN {
         return true;
@@ -139,7 +141,8 @@ pub(super) fn may_follow(before: &[ValidatorConfig], after: &[ValidatorConfig]) 
     };
     let (before, after) = (powers(before), powers(after));
     let gained = |from: &BTreeMap<_, u64>, to: &BTreeMap<_, u64>| {
-        let gain = |(who, power): (&_, &u64)| power.saturating_sub(from.get(who).copied().unwrap_or_default());
+        let gain =
+            |(validator, power): (&_, &u64)| power.saturating_sub(from.get(validator).copied().unwrap_or_default());
         to.iter().map(gain).fold(0u64, u64::saturating_add)
     };
     let total = before.values().copied().fold(0u64, u64::saturating_add);

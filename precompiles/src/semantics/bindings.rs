@@ -1,10 +1,10 @@
-//! Bindings: which mapping reads a contract's logs or calls.
+//! Bindings, which assign a mapping to an event or function of a contract.
 use super::{
-    BINDINGS, ISemantics,
-    errors::invalid_mapping,
-    mappings::{self, Loaded},
+    BINDINGS,
+    ISemantics::{self, BindingFault},
+    mappings::{self, LoadedMapping},
 };
-use crate::{Frame, PrecompileError, slots::word};
+use crate::{Frame, PrecompileError, error::not_authorized, slots::word};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS};
@@ -18,7 +18,7 @@ pub(super) fn bind_event(
     let loaded = mappings::load(frame, call.mappingId)?;
     let hash = signature_hash(&loaded, Format::AbiEvent)?;
     if hash != call.topic0 {
-        return Err(invalid_mapping("the mapping reads another event"));
+        return Err(invalid_binding(BindingFault::OtherEvent));
     }
     set(frame, call.emitter, call.topic0, call.mappingId)?;
     emit_event_bound(frame, call.emitter, call.topic0, call.mappingId)?;
@@ -33,7 +33,7 @@ pub(super) fn bind_call(
     let loaded = mappings::load(frame, call.mappingId)?;
     let hash = signature_hash(&loaded, Format::AbiCall)?;
     if hash.get(..4) != Some(call.selector.as_slice()) {
-        return Err(invalid_mapping("the mapping reads another function"));
+        return Err(invalid_binding(BindingFault::OtherFunction));
     }
     set(frame, call.target, right_padded(call.selector), call.mappingId)?;
     emit_call_bound(frame, call.target, call.selector, call.mappingId)?;
@@ -60,20 +60,22 @@ pub(super) fn unbind_call(
     Ok(ISemantics::unbindCallReturn {})
 }
 
-/// The mapping that is bound; zero if none is.
+/// Returns the ID of the bound mapping, or zero.
 pub(super) fn binding(frame: &mut Frame<'_>, contract: Address, key: B256) -> Result<B256, PrecompileError> {
     let slot = slot(frame, contract, key)?;
     Ok(B256::from(frame.load(SEMANTICS_ADDRESS, slot)?))
 }
 
-/// The contract itself, governance, or the deployer: who shows that the contract's address follows from its own by
-/// CREATE (`abi.encode(uint64 nonce)`) or by CREATE2 (`abi.encode(bytes32 salt, bytes32 initCodeHash)`).
+/// Checks that the caller is the contract itself, the Governance precompile or the contract's deployer.
+///
+/// The deployer proves that the contract's address derives from its own, with `abi.encode(uint64 nonce)` for CREATE or
+/// `abi.encode(bytes32 salt, bytes32 initCodeHash)` for CREATE2.
 fn authorize(frame: &mut Frame<'_>, contract: Address, deployment: &Bytes) -> Result<(), PrecompileError> {
     let caller = frame.call().caller;
     if caller == contract || caller == GOVERNANCE_ADDRESS {
         return Ok(());
     }
-    // The address is a hash of at most 85 bytes.
+    // Deriving the address hashes at most 85 bytes.
     frame.charge(HASH_GAS)?;
     let address = match deployment.len() {
         32 => U256::abi_decode(deployment)
@@ -85,21 +87,25 @@ fn authorize(frame: &mut Frame<'_>, contract: Address, deployment: &Bytes) -> Re
     };
     match address {
         Some(address) if address == contract => Ok(()),
-        _ => Err(PrecompileError::custom(&ISemantics::NotAuthorized { caller })),
+        _ => Err(not_authorized(caller)),
     }
 }
 
-/// Keccak-256 of three words: 30 and 6 a word.
+/// The gas for Keccak-256 over three words: 30 plus 6 per word.
 const HASH_GAS: u64 = 48;
 
-fn signature_hash(loaded: &Loaded, format: Format) -> Result<B256, PrecompileError> {
+fn signature_hash(loaded: &LoadedMapping, format: Format) -> Result<B256, PrecompileError> {
     if loaded.mapping.format() != format {
-        return Err(invalid_mapping(format!("the mapping must read {}", format.name())));
+        return Err(invalid_binding(BindingFault::WrongFormat));
     }
     match loaded.mapping.signature() {
         Some(signature) if !signature.anonymous => Ok(signature.hash()),
-        _ => Err(invalid_mapping("an anonymous event has no topic to bind")),
+        _ => Err(invalid_binding(BindingFault::AnonymousEvent)),
     }
+}
+
+fn invalid_binding(fault: BindingFault) -> PrecompileError {
+    PrecompileError::custom(&ISemantics::InvalidBinding { fault })
 }
 
 fn slot(frame: &mut Frame<'_>, contract: Address, key: B256) -> Result<U256, PrecompileError> {

@@ -1,16 +1,18 @@
-//! Errors of the interface, and a meter that charges gas.
+//! Converts the errors of `pervade-semantics` to reverts, and charges gas for its work.
 use super::ISemantics;
-use crate::{Frame, PrecompileError};
+use crate::{Frame, PrecompileError, PrecompileRevert};
 use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
+use pervade_contracts::IPrecompile::{self, Limit};
 use pervade_semantics::{Error, Meter};
 
-/// Charges one gas for each unit of work, before it is done.
-pub(super) struct GasMeter<'m, 'f> {
+/// A meter that charges one gas for each unit of work before the work is done.
+pub(super) struct MappingGasMeter<'m, 'f> {
     frame: &'m mut Frame<'f>,
     stopped: Option<PrecompileError>,
 }
 
-impl Meter for GasMeter<'_, '_> {
+impl Meter for MappingGasMeter<'_, '_> {
     fn spend(&mut self, work: u64) -> Result<(), Error> {
         self.frame.charge(work).map_err(|error| {
             self.stopped = Some(error);
@@ -19,42 +21,52 @@ impl Meter for GasMeter<'_, '_> {
     }
 }
 
-/// Does work that announces itself to a meter.
+/// Runs `body` with a meter that charges `frame`, and converts its error to a revert.
 pub(super) fn metered<T>(
     frame: &mut Frame<'_>,
     body: impl FnOnce(&mut dyn Meter) -> Result<T, Error>,
 ) -> Result<T, PrecompileError> {
-    let mut meter = GasMeter { frame, stopped: None };
+    let mut meter = MappingGasMeter { frame, stopped: None };
     body(&mut meter).map_err(|error| meter.stopped.take().unwrap_or_else(|| revert(error)))
 }
 
-/// The interface's error.
+/// Converts an error to its ABI error. The error's text becomes the off-chain diagnostic.
 pub(super) fn revert(error: Error) -> PrecompileError {
-    match error {
-        Error::InvalidModel { at, reason } => invalid_model(format!("{at}: {reason}")),
-        Error::InvalidMapping { at, reason } => invalid_mapping(format!("{at}: {reason}")),
-        Error::InvalidQuery { .. } | Error::InvalidUnit { .. } => invalid_mapping(error.to_string()),
+    let revert = match &error {
+        Error::InvalidModel { at, reason } => {
+            return PrecompileError::with_diagnostic(&ISemantics::InvalidModel {}, format_args!("{at}: {reason}"));
+        }
+        Error::InvalidMapping { at, reason } => {
+            return PrecompileError::with_diagnostic(&ISemantics::InvalidMapping {}, format_args!("{at}: {reason}"));
+        }
+        Error::InvalidQuery { offset, .. } => {
+            PrecompileRevert::new(&ISemantics::InvalidQuery { offset: U256::from(*offset) })
+        }
+        Error::InvalidUnit { .. } => PrecompileRevert::new(&ISemantics::InvalidUnit {}),
         Error::MalformedPayload { offset, .. } => {
-            PrecompileError::custom(&ISemantics::MalformedPayload { offset: U256::from(offset) })
+            PrecompileRevert::new(&ISemantics::MalformedPayload { offset: U256::from(*offset) })
         }
-        Error::Incommensurable { from, to } => PrecompileError::custom(&ISemantics::Incommensurable { from, to }),
-        Error::Inexact => PrecompileError::custom(&ISemantics::Inexact {}),
-        Error::InvalidValue { .. } => PrecompileError::custom(&ISemantics::MalformedPayload { offset: U256::ZERO }),
-        Error::OutOfRange { property, .. } => PrecompileError::custom(&ISemantics::OutOfRange { property }),
-        Error::NoValue => PrecompileError::custom(&ISemantics::NoValue {}),
-        Error::LimitExceeded { what, limit } => {
-            PrecompileError::custom(&ISemantics::LimitExceeded { what: what.to_owned(), limit: U256::from(limit) })
+        Error::InvalidValue { .. } => PrecompileRevert::new(&ISemantics::MalformedPayload { offset: U256::ZERO }),
+        Error::Incommensurable { .. } => PrecompileRevert::new(&ISemantics::Incommensurable {}),
+        Error::OutOfRange { property, .. } => PrecompileRevert::new(&ISemantics::OutOfRange { property: *property }),
+        // The other limits share one code. Telling them apart by `what` would make its wording part of consensus.
+        Error::LimitExceeded { what, limit: maximum } => {
+            let limit = if *what == CLOCK_SKEW { Limit::ClockSkewMs } else { Limit::Semantics };
+            PrecompileRevert::new(&IPrecompile::LimitExceeded { limit, maximum: U256::from(*maximum) })
         }
-        Error::OutOfWork => PrecompileError::OutOfGas,
-    }
+        Error::Inexact => return PrecompileError::custom(&ISemantics::Inexact {}),
+        Error::NoValue => return crate::error::no_value(),
+        Error::OutOfWork => return PrecompileError::OutOfGas,
+    };
+    PrecompileError::Revert(revert.with_diagnostic(error))
 }
 
-pub(super) fn invalid_model(reason: String) -> PrecompileError {
-    PrecompileError::custom(&ISemantics::InvalidModel { reason })
-}
+/// The marker by which [`revert`] recognizes the error of [`future_time`].
+const CLOCK_SKEW: &str = "milliseconds after the block time";
 
-pub(super) fn invalid_mapping(reason: impl Into<String>) -> PrecompileError {
-    PrecompileError::custom(&ISemantics::InvalidMapping { reason: reason.into() })
+/// Returns the reason for rejecting a value whose time lies too far in the future.
+pub(crate) fn future_time() -> Error {
+    Error::LimitExceeded { what: CLOCK_SKEW, limit: OBSERVED_AHEAD_MS_MAX }
 }
 
 pub(super) fn unknown_model(model: B256) -> PrecompileError {

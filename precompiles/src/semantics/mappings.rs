@@ -1,45 +1,48 @@
-//! Mappings, and the compiled ones in memory.
+//! Stores mappings, and caches their compiled form in memory.
 use super::{
     ISemantics, MAPPINGS,
-    errors::{invalid_mapping, revert, unknown_mapping},
+    errors::{revert, unknown_mapping},
     load_document, models, store_document,
 };
-use crate::{Frame, PrecompileError, prices};
+use crate::{Frame, PrecompileError, error::check_limit, prices};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolCall, SolValue};
 use parking_lot::Mutex;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::IPrecompile::Limit;
 use pervade_semantics::{Format, Mapping, Model, limits, prices as work};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
 };
 
-/// What a mapping's identifier is the hash of.
+/// The model, format and program of a mapping. The mapping's ID is the hash of their ABI encoding.
 type Document = (B256, ISemantics::Format, Bytes);
 
-/// Compiled mappings kept in memory: those of a consortium's devices, many times over.
+/// The maximum number of cached mappings. It is many times the number of device types in a typical consortium.
 const COMPILED_MAX: usize = 256;
 
-/// Compiled mappings by identifier.
-static COMPILED: Mutex<Compiled> = Mutex::new(Compiled { mappings: BTreeMap::new(), order: VecDeque::new() });
+/// The process-wide cache of compiled mappings.
+static COMPILED: Mutex<MappingCache> = Mutex::new(MappingCache { mappings: BTreeMap::new(), order: VecDeque::new() });
 
-/// What a mapping was compiled from. The identifier is its hash in a state of the chain, but not in one that a caller has made up.
+/// The input from which a cached mapping was compiled.
+///
+/// A cache hit must match it, because with state overrides an ID need not be the hash of the stored document.
 #[derive(PartialEq)]
-struct Source {
+struct MappingSource {
     model: Model,
     format: ISemantics::Format,
     program: Bytes,
 }
 
-struct Compiled {
-    mappings: BTreeMap<B256, (Source, Arc<Mapping>)>,
-    /// From the oldest.
+struct MappingCache {
+    mappings: BTreeMap<B256, (MappingSource, Arc<Mapping>)>,
+    /// The IDs in insertion order, oldest first.
     order: VecDeque<B256>,
 }
 
-impl Compiled {
-    fn keep(&mut self, id: B256, compiled: (Source, Arc<Mapping>)) {
+impl MappingCache {
+    fn insert(&mut self, id: B256, compiled: (MappingSource, Arc<Mapping>)) {
         if self.mappings.insert(id, compiled).is_none() {
             self.order.push_back(id);
         }
@@ -58,10 +61,7 @@ pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineMappingCall)
     if !frame.load(SEMANTICS_ADDRESS, slot)?.is_zero() {
         return Ok(id);
     }
-    if call.program.len() > limits::PROGRAM_BYTES_MAX {
-        let limit = u64::try_from(limits::PROGRAM_BYTES_MAX).unwrap_or(u64::MAX);
-        return Err(revert(pervade_semantics::Error::LimitExceeded { what: "bytes of a mapping", limit }));
-    }
+    check_limit(Limit::MappingBytes, call.program.len(), limits::PROGRAM_BYTES_MAX)?;
     charge_compiling(frame, call.program.len())?;
     let model = models::load(frame, call.model)?;
     Mapping::compile(&model, format(call.format)?, &call.program).map_err(revert)?;
@@ -79,16 +79,16 @@ pub(super) fn mapping_of(
     Ok(ISemantics::mappingOfReturn { model, format, program })
 }
 
-/// The compiled mapping with this identifier.
+/// Loads and compiles a mapping. The gas is the same whether or not it is cached.
 ///
 /// # Errors
-/// `UnknownMapping`; out of gas.
-pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Loaded, PrecompileError> {
+/// Reverts with `UnknownMapping` if it does not exist.
+pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, PrecompileError> {
     let (model_id, form, program) = document(frame, id)?;
     let program_bytes = program.len();
     charge_compiling(frame, program_bytes)?;
-    let source = Source { model: models::load(frame, model_id)?, format: form, program };
-    let find = |compiled: &Compiled| {
+    let source = MappingSource { model: models::load(frame, model_id)?, format: form, program };
+    let find = |compiled: &MappingCache| {
         compiled.mappings.get(&id).filter(|(known, _)| *known == source).map(|(_, mapping)| mapping.clone())
     };
     let known = find(&COMPILED.lock());
@@ -97,16 +97,16 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Loaded, Precompile
         None => {
             let mapping = Mapping::compile(&source.model, format(form)?, &source.program);
             let mapping = Arc::new(mapping.map_err(|_| unknown_mapping(id))?);
-            COMPILED.lock().keep(id, (source, mapping.clone()));
+            COMPILED.lock().insert(id, (source, mapping.clone()));
             mapping
         }
     };
-    Ok(Loaded { id, model: model_id, mapping, program_bytes })
+    Ok(LoadedMapping { id, model: model_id, mapping, program_bytes })
 }
 
-/// A mapping that is ready to run.
+/// A compiled mapping.
 #[derive(Clone)]
-pub(super) struct Loaded {
+pub(super) struct LoadedMapping {
     pub(super) id: B256,
     pub(super) model: B256,
     pub(super) mapping: Arc<Mapping>,
@@ -125,5 +125,5 @@ fn charge_compiling(frame: &mut Frame<'_>, bytes: usize) -> Result<(), Precompil
 
 pub(super) fn format(format: ISemantics::Format) -> Result<Format, PrecompileError> {
     let found = Format::ALL.get(usize::from(format as u8)).copied();
-    found.ok_or_else(|| invalid_mapping("unknown format"))
+    found.ok_or_else(|| PrecompileError::with_diagnostic(&ISemantics::InvalidMapping {}, "unknown format"))
 }

@@ -1,36 +1,38 @@
-//! Semantics: models, mappings, canonical observations and bindings, on `pervade-semantics`.
+//! The Semantics precompile: models, mappings, observations and bindings. The decoding is done by `pervade-semantics`.
 //!
 //! ```text
-//! defineModel, defineMapping --> checked, kept by hash --> mapping(id) --> normalize, translate (view)
-//!                                                              |
-//! record: payload of the caller --> observations --> latest per source, subject, model, property; Observed
-//! bindEvent, bindCall: deployer's proof --> which mapping reads a contract's logs and calls
+//! defineModel, defineMapping --> validated, stored by hash --> mapping(id) --> normalize, translate (view)
+//!                                                                  |
+//! record: the caller's payload --> observations --> latest value per source, subject, model, property; Observed
+//! bindEvent, bindCall: the deployer's proof --> the mapping that decodes a contract's logs and calls
 //! ```
 //!
-//! Storage of the account, in Solidity's layout:
+//! The account's storage follows Solidity's layout:
 //!
 //! ```text
 //! slot  content
 //! 0     mapping(bytes32 model => Document)         abi.encode(iri, properties)
 //! 1     mapping(bytes32 mappingId => Document)     abi.encode(model, format, program)
-//!         Document: uint64 length, then the value in the next slot (precompiles/content.rs)
+//!         Document: +0 uint64 length, +1 the value (blobs.rs)
 //! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model, property))
-//!         Latest:   uint64 timeMs, uint8 kind + 1, int8 exponent, uint32 length, uint8 voucher; then int256 number; then the bytes:
-//!                   up to 31 in the next slot, more by their hash in the one after it (precompiles/content.rs)
+//!         Latest:   +0 uint64 timeMs, uint8 kind + 1, int8 exponent, uint32 length, uint8 trust level
+//!                   +1 int256 number, +2 data of up to 31 bytes, +3 the blob hash of longer data
 //! 3     mapping(address => mapping(bytes32 topic0 or selector => bytes32 mappingId))
 //! ```
 //!
-//! A compiled mapping is kept in memory by its id. Nobody sees that: reading and compiling are charged every time.
-mod answers;
+//! Compiled mappings are cached in memory. The cache is not observable, because loading and compiling are charged on
+//! every use.
 mod bindings;
 mod errors;
 mod mappings;
 mod models;
 mod observations;
-mod questions;
+mod queries;
+mod responses;
 
-pub(crate) use answers::{Reader, encode, is_defined};
-pub use questions::{StoredMapping, binding, mapping};
+pub(crate) use errors::future_time;
+pub use queries::{StoredMapping, binding, mapping};
+pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{B256, Bytes, U256};
@@ -43,47 +45,47 @@ const MAPPINGS: U256 = U256::from_limbs([1, 0, 0, 0]);
 const LATEST: U256 = U256::from_limbs([2, 0, 0, 0]);
 const BINDINGS: U256 = U256::from_limbs([3, 0, 0, 0]);
 
-/// Reading, writing and hashing 32 bytes of an identifier.
+/// The gas per word for parsing, normalizing and hashing an identifier.
 const SUBJECT_WORD_GAS: u64 = 32 * pervade_semantics::prices::PARSE_BYTE;
 
-/// The precompile.
+/// The Semantics precompile.
 pub struct Semantics;
 
 impl Precompile for Semantics {
     fn call(&self, frame: &mut Frame<'_>) -> Result<Bytes, PrecompileError> {
         use ISemantics as abi;
         match frame.selector()? {
-            abi::defineModelCall::SELECTOR => frame.answer(Access::Write, models::define),
-            abi::modelOfCall::SELECTOR => frame.answer(Access::View, models::model_of),
-            abi::defineMappingCall::SELECTOR => frame.answer(Access::Write, mappings::define),
-            abi::mappingOfCall::SELECTOR => frame.answer(Access::View, mappings::mapping_of),
-            abi::normalizeCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::normalizeCall| {
+            abi::defineModelCall::SELECTOR => frame.dispatch(Access::Write, models::define),
+            abi::modelOfCall::SELECTOR => frame.dispatch(Access::View, models::model_of),
+            abi::defineMappingCall::SELECTOR => frame.dispatch(Access::Write, mappings::define),
+            abi::mappingOfCall::SELECTOR => frame.dispatch(Access::View, mappings::mapping_of),
+            abi::normalizeCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::normalizeCall| {
                 let mapping = mappings::load(frame, call.mappingId)?;
                 let found = observations::normalize(frame, &mapping, call.subject, &call.payload)?;
-                Ok(found.into_iter().map(observations::answer).collect())
+                Ok(found.into_iter().map(observations::to_abi).collect())
             }),
-            abi::translateCall::SELECTOR => frame.answer(Access::View, observations::translate),
-            abi::recordCall::SELECTOR => frame.answer(Access::Write, |frame, call: abi::recordCall| {
+            abi::translateCall::SELECTOR => frame.dispatch(Access::View, observations::translate),
+            abi::recordCall::SELECTOR => frame.dispatch(Access::Write, |frame, call: abi::recordCall| {
                 let source = frame.call().caller.into_word();
                 let now_ms = frame.call().block_timestamp.saturating_mul(1_000);
                 let (subject, payload) = (call.subject, &call.payload);
                 let (_, found) = observations::observe(frame, source, call.mappingId, subject, payload, now_ms)?;
                 Ok(U256::from(found.len()))
             }),
-            abi::latestCall::SELECTOR => frame.answer(Access::View, observations::latest),
-            abi::subjectOfCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::subjectOfCall| {
+            abi::latestCall::SELECTOR => frame.dispatch(Access::View, observations::latest),
+            abi::subjectOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::subjectOfCall| {
                 frame.charge_words(call.identifier.len(), SUBJECT_WORD_GAS)?;
                 Ok(pervade_semantics::subject(&call.identifier))
             }),
-            abi::voucherOfCall::SELECTOR => frame.answer(Access::View, observations::voucher_of),
-            abi::convertCall::SELECTOR => frame.answer(Access::View, observations::convert),
-            abi::convertRoundedCall::SELECTOR => frame.answer(Access::View, observations::convert_rounded),
-            abi::extractCall::SELECTOR => frame.answer(Access::View, observations::extract),
-            abi::bindEventCall::SELECTOR => frame.answer(Access::Write, bindings::bind_event),
-            abi::bindCallCall::SELECTOR => frame.answer(Access::Write, bindings::bind_call),
-            abi::unbindEventCall::SELECTOR => frame.answer(Access::Write, bindings::unbind_event),
-            abi::unbindCallCall::SELECTOR => frame.answer(Access::Write, bindings::unbind_call),
-            abi::bindingOfCall::SELECTOR => frame.answer(Access::View, |frame, call: abi::bindingOfCall| {
+            abi::trustLevelOfCall::SELECTOR => frame.dispatch(Access::View, observations::trust_level_of),
+            abi::convertCall::SELECTOR => frame.dispatch(Access::View, observations::convert),
+            abi::convertRoundedCall::SELECTOR => frame.dispatch(Access::View, observations::convert_rounded),
+            abi::extractCall::SELECTOR => frame.dispatch(Access::View, observations::extract),
+            abi::bindEventCall::SELECTOR => frame.dispatch(Access::Write, bindings::bind_event),
+            abi::bindCallCall::SELECTOR => frame.dispatch(Access::Write, bindings::bind_call),
+            abi::unbindEventCall::SELECTOR => frame.dispatch(Access::Write, bindings::unbind_event),
+            abi::unbindCallCall::SELECTOR => frame.dispatch(Access::Write, bindings::unbind_call),
+            abi::bindingOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::bindingOfCall| {
                 bindings::binding(frame, call.contract_, call.topicOrSelector)
             }),
             _ => Err(frame.unknown_function()),
@@ -91,13 +93,13 @@ impl Precompile for Semantics {
     }
 }
 
-/// A document of this length, kept at a mapping's value.
+/// Stores a document's length in `slot` and its value in the next slot.
 fn store_document(frame: &mut Frame<'_>, slot: U256, document: &[u8]) -> Result<(), PrecompileError> {
     frame.store(SEMANTICS_ADDRESS, slot, U256::from(document.len()))?;
     frame.store_value(SEMANTICS_ADDRESS, crate::slots::offset(slot, 1), document)
 }
 
-/// The document at a mapping's value, or none.
+/// Loads the document with this ID from the Solidity mapping at `table`, if it exists.
 fn load_document(frame: &mut Frame<'_>, table: U256, id: B256) -> Result<Option<Bytes>, PrecompileError> {
     let slot = frame.mapping(table, id)?;
     let length: u64 = frame.load(SEMANTICS_ADDRESS, slot)?.saturating_to();

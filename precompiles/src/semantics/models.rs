@@ -1,7 +1,7 @@
-//! Models.
+//! Defines and loads models.
 use super::{
     ISemantics, MODELS,
-    errors::{invalid_model, revert, unknown_model},
+    errors::{revert, unknown_model},
     load_document, store_document,
 };
 use crate::{Frame, PrecompileError, prices};
@@ -10,7 +10,7 @@ use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_semantics::{Model, Property, ValueKind, prices as work};
 
-/// What a model's identifier is the hash of.
+/// The IRI and properties of a model. The model's ID is the hash of their ABI encoding.
 type Document = (String, Vec<ISemantics::Property>);
 
 pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -> Result<B256, PrecompileError> {
@@ -25,7 +25,7 @@ pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -
         frame.charge_words(property.iri.len(), prices::KECCAK_WORD_GAS)?;
         frame.charge(work::UNIT_BYTE.saturating_mul(u64::try_from(property.unit.len()).unwrap_or(u64::MAX)))?;
     }
-    // Each property is compared with those before it.
+    // The check for duplicates compares each property with all earlier ones.
     let pairs = call.properties.len().saturating_mul(call.properties.len());
     frame.charge(u64::try_from(pairs).unwrap_or(u64::MAX))?;
     let properties = call.properties.iter().map(property).collect::<Result<_, _>>()?;
@@ -43,11 +43,11 @@ pub(super) fn model_of(
     Ok(ISemantics::modelOfReturn { iri, properties })
 }
 
-/// The model with this identifier.
+/// Loads the model with this ID.
 pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Model, PrecompileError> {
     let (iri, properties) = document(frame, id)?;
     let properties = properties.iter().map(property).collect::<Result<_, _>>()?;
-    Ok(Model::checked_before(iri, properties))
+    Ok(Model::from_validated(iri, properties))
 }
 
 fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError> {
@@ -70,5 +70,5 @@ fn property(property: &ISemantics::Property) -> Result<Property, PrecompileError
 
 fn kind(kind: ISemantics::ValueKind) -> Result<ValueKind, PrecompileError> {
     let found = ValueKind::ALL.get(usize::from(kind as u8)).copied();
-    found.ok_or_else(|| invalid_model("unknown kind of value".to_owned()))
+    found.ok_or_else(|| PrecompileError::with_diagnostic(&ISemantics::InvalidModel {}, "unknown value kind"))
 }

@@ -1,19 +1,21 @@
-//! Observations: what a payload says, what was said last, and conversions.
+//! Decodes payloads into observations, stores the latest values and converts units.
 use super::{
     ISemantics, LATEST,
-    errors::{invalid_mapping, metered, revert},
-    mappings::{self, Loaded, format},
+    errors::{metered, revert},
+    mappings::{self, LoadedMapping, format},
     models,
 };
 use crate::{
-    Frame, PrecompileError, prices,
+    Frame, PrecompileError,
+    error::no_value,
+    prices,
     slots::{Field, INLINE_BYTES_MAX, offset},
 };
 use alloy_primitives::{B256, Bytes, I256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_semantics::{
-    Extracted, LeftOut, Observation, Said, ValueKind, from_i256,
+    DecodedPayload, Extracted, Observation, ValueKind, ValueRejected, from_i256,
     number::{Decimal, Rounding},
     prices as work, to_i256, ucum,
 };
@@ -22,12 +24,12 @@ const TIME: Field = Field::new(0, 64);
 const KIND: Field = Field::new(64, 8);
 const EXPONENT: Field = Field::new(72, 8);
 const LENGTH: Field = Field::new(80, 32);
-const VOUCHER: Field = Field::new(112, 8);
+const TRUST_LEVEL: Field = Field::new(112, 8);
 
-/// What a payload says. Its time, unless it has one, is the block's.
+/// Decodes a payload. Observations without a timestamp get the block time.
 pub(super) fn normalize(
     frame: &mut Frame<'_>,
-    loaded: &Loaded,
+    loaded: &LoadedMapping,
     subject: B256,
     payload: &[u8],
 ) -> Result<Vec<Observation>, PrecompileError> {
@@ -39,61 +41,66 @@ pub(super) fn translate(frame: &mut Frame<'_>, call: ISemantics::translateCall) 
     let from = mappings::load(frame, call.from)?;
     let to = mappings::load(frame, call.to)?;
     if from.model != to.model {
-        return Err(invalid_mapping("the mappings are of different models"));
+        return Err(PrecompileError::custom(&ISemantics::ModelMismatch {}));
     }
     let observations = normalize(frame, &from, call.subject, &call.payload)?;
     metered(frame, |meter| to.mapping.write(&observations, meter)).map(Bytes::from)
 }
 
-/// Reads a payload that `source` said, keeps the latest values and emits `Observed`. What has no time of its own was said
-/// at `said_at_ms`. The caller answers for source and time. Answers with the mapping's model too.
+/// Decodes a payload from `source`, stores the latest values and emits `Observed`. Returns the model and the
+/// observations.
+///
+/// Observations without a timestamp get `default_time_ms`. The caller is responsible for authenticating the source and
+/// the time.
 ///
 /// # Errors
-/// Those of the interface; then nothing is written.
+/// Reverts without writing anything if the mapping does not exist or rejects the payload.
 pub(crate) fn observe(
     frame: &mut Frame<'_>,
     source: B256,
     mapping: B256,
     subject: B256,
     payload: &[u8],
-    said_at_ms: u64,
+    default_time_ms: u64,
 ) -> Result<(B256, Vec<Observation>), PrecompileError> {
     let loaded = mappings::load(frame, mapping)?;
-    let said = metered(frame, |meter| loaded.mapping.read(subject, payload, said_at_ms, meter))?;
+    let decoded = metered(frame, |meter| loaded.mapping.read(subject, payload, default_time_ms, meter))?;
     let payload_hash = frame.keccak(payload)?;
-    keep_all(frame, source, &loaded, &said, (payload_hash, ISemantics::Voucher::None as u8))?;
-    Ok((loaded.model, said.observations))
+    record_all(frame, source, &loaded, &decoded, payload_hash, ISemantics::TrustLevel::None as u8)?;
+    Ok((loaded.model, decoded.observations))
 }
 
-/// Keeps what `source` said, and emits `Observed`, and `LeftOut` for what does not count.
-pub(super) fn keep_all(
+/// Stores the latest values of `source`, and emits `Observed` for each observation and `ValueRejected` for each
+/// rejected value.
+pub(super) fn record_all(
     frame: &mut Frame<'_>,
     source: B256,
-    loaded: &Loaded,
-    said: &Said,
-    (payload_hash, voucher): (B256, u8),
+    loaded: &LoadedMapping,
+    decoded: &DecodedPayload,
+    payload_hash: B256,
+    trust_level: u8,
 ) -> Result<(), PrecompileError> {
-    // Devices send the newest value first: of values of one time the first is the latest, so it is kept last.
-    for observation in said.observations.iter().rev() {
-        keep(frame, source, loaded.model, (observation, voucher))?;
+    // Devices send their newest value first. Among values with the same time the first must win, so it is stored last.
+    for observation in decoded.observations.iter().rev() {
+        store_latest(frame, source, loaded.model, observation, trust_level)?;
     }
-    for observation in &said.observations {
+    for observation in &decoded.observations {
         let event = ISemantics::Observed {
             source,
             subject: observation.subject,
             property: observation.property,
             mappingId: loaded.id,
-            observation: answer(observation.clone()),
+            observation: to_abi(observation.clone()),
             payloadHash: payload_hash,
         };
         frame.emit(SEMANTICS_ADDRESS, &event)?;
     }
-    for LeftOut { property, reason, .. } in &said.left_out {
+    for ValueRejected { property, reason, .. } in &decoded.rejected {
         let reason = match revert(reason.clone()) {
-            PrecompileError::Revert(reason) => reason,
+            PrecompileError::Revert(revert) => revert.data,
             other => return Err(other),
         };
-        let event = ISemantics::LeftOut {
+        let event = ISemantics::ValueRejected {
             source,
             mappingId: loaded.id,
             property: *property,
@@ -105,12 +112,13 @@ pub(super) fn keep_all(
     Ok(())
 }
 
-/// The latest never goes back in time.
-fn keep(
+/// Stores an observation as the latest value, unless the stored one is newer.
+fn store_latest(
     frame: &mut Frame<'_>,
     source: B256,
     model: B256,
-    (observation, voucher): (&Observation, u8),
+    observation: &Observation,
+    trust_level: u8,
 ) -> Result<(), PrecompileError> {
     let slot = latest_slot(frame, source, observation.subject, model, observation.property)?;
     let known = frame.load(SEMANTICS_ADDRESS, slot)?;
@@ -123,22 +131,24 @@ fn keep(
     let head = KIND.set_u64(head, kind.map_or(0, |(_, number)| number));
     let head = EXPONENT.set_u64(head, exponent);
     let head = LENGTH.set_u64(head, u64::try_from(observation.data.len()).unwrap_or(u64::MAX));
-    let head = VOUCHER.set_u64(head, voucher.into());
+    let head = TRUST_LEVEL.set_u64(head, trust_level.into());
     frame.store(SEMANTICS_ADDRESS, slot, head)?;
     frame.store(SEMANTICS_ADDRESS, offset(slot, 1), observation.number.into_raw())?;
     let (was, is) = (LENGTH.get_u64(known), LENGTH.get_u64(head));
-    if was > 0 && data_place(was) != data_place(is) {
-        frame.store(SEMANTICS_ADDRESS, offset(slot, data_place(was)), U256::ZERO)?;
+    if was > 0 && data_offset(was) != data_offset(is) {
+        frame.store(SEMANTICS_ADDRESS, offset(slot, data_offset(was)), U256::ZERO)?;
     }
     if was > 0 || is > 0 {
-        frame.store_value(SEMANTICS_ADDRESS, offset(slot, data_place(is)), &observation.data)?;
+        frame.store_value(SEMANTICS_ADDRESS, offset(slot, data_offset(is)), &observation.data)?;
     }
     Ok(())
 }
 
-/// Where data of this length is. Long data is kept by its hash, which has a slot of its own: a short value can be made to look like
-/// the hash of a long one, whose bytes would then not count as new.
-fn data_place(length: u64) -> u64 {
+/// Returns the slot offset for data of this length.
+///
+/// Blob hashes have their own slot. Otherwise an attacker could craft a short value that equals the hash of a long one.
+/// Writing that hash would then leave the slot unchanged, and the blob would not be persisted.
+fn data_offset(length: u64) -> u64 {
     if length > INLINE_BYTES_MAX as u64 { 3 } else { 2 }
 }
 
@@ -160,15 +170,15 @@ pub(super) fn latest(
     let slot = latest_slot(frame, call.source, call.subject, call.model, call.property)?;
     let head = frame.load(SEMANTICS_ADDRESS, slot)?;
     let kind = usize::try_from(KIND.get_u64(head)).ok().and_then(|number| ValueKind::ALL.get(number.checked_sub(1)?));
-    let kind = *kind.ok_or_else(|| PrecompileError::custom(&ISemantics::NoValue {}))?;
+    let kind = *kind.ok_or_else(no_value)?;
     let number = frame.load(SEMANTICS_ADDRESS, offset(slot, 1))?;
-    let place = data_place(LENGTH.get_u64(head));
+    let data_at = data_offset(LENGTH.get_u64(head));
     let length = usize::try_from(LENGTH.get_u64(head)).unwrap_or(usize::MAX);
-    let data = frame.load_value(SEMANTICS_ADDRESS, offset(slot, place), length)?;
+    let data = frame.load_value(SEMANTICS_ADDRESS, offset(slot, data_at), length)?;
     let model = models::load(frame, call.model)?;
     let property = model.properties().iter().find(|property| property.id == call.property);
     let exponent = u8::try_from(EXPONENT.get_u64(head)).unwrap_or_default();
-    Ok(answer(Observation {
+    Ok(to_abi(Observation {
         subject: call.subject,
         property: call.property,
         kind,
@@ -180,21 +190,21 @@ pub(super) fn latest(
     }))
 }
 
-/// Who vouched for the latest value.
-pub(super) fn voucher_of(
+/// Returns the trust level of the latest value.
+pub(super) fn trust_level_of(
     frame: &mut Frame<'_>,
-    call: ISemantics::voucherOfCall,
-) -> Result<ISemantics::Voucher, PrecompileError> {
+    call: ISemantics::trustLevelOfCall,
+) -> Result<ISemantics::TrustLevel, PrecompileError> {
     let slot = latest_slot(frame, call.source, call.subject, call.model, call.property)?;
     let head = frame.load(SEMANTICS_ADDRESS, slot)?;
     if head.is_zero() {
-        return Err(PrecompileError::custom(&ISemantics::NoValue {}));
+        return Err(no_value());
     }
-    Ok(ISemantics::Voucher::try_from(VOUCHER.get(head).byte(0)).unwrap_or(ISemantics::Voucher::None))
+    Ok(ISemantics::TrustLevel::try_from(TRUST_LEVEL.get(head).byte(0)).unwrap_or(ISemantics::TrustLevel::None))
 }
 
-/// An observation of the interface.
-pub(super) fn answer(observation: Observation) -> ISemantics::Observation {
+/// Converts an observation to its ABI struct.
+pub(super) fn to_abi(observation: Observation) -> ISemantics::Observation {
     let kind = match observation.kind {
         ValueKind::Number => ISemantics::ValueKind::Number,
         ValueKind::Text => ISemantics::ValueKind::Text,
@@ -225,7 +235,7 @@ pub(super) fn convert_rounded(
     converted(frame, call.number, call.exponent, [&call.from, &call.to], call.toExponent, Rounding::HalfEven)
 }
 
-/// Units are read at their price, a byte; the rest is arithmetic on numbers that they bound.
+/// Converts a number between units. The gas depends on the length of the units, which also bounds the arithmetic.
 fn converted(
     frame: &mut Frame<'_>,
     number: I256,
@@ -245,8 +255,9 @@ fn converted(
     })
 }
 
-/// `value` is `abi.encode(int256, int8)` of a number, `abi.encode(bool)` of a truth value, the bytes themselves of text and
-/// bytes.
+/// Extracts one value from a document.
+///
+/// A number is returned as `abi.encode(int256, int8)`, a boolean as `abi.encode(bool)`, and text and bytes as they are.
 pub(super) fn extract(
     frame: &mut Frame<'_>,
     call: ISemantics::extractCall,
@@ -256,7 +267,7 @@ pub(super) fn extract(
     let (kind, value) = match found {
         Extracted::Number { number, exponent } => (ISemantics::ValueKind::Number, (number, exponent).abi_encode()),
         Extracted::Text(text) => (ISemantics::ValueKind::Text, text.into_bytes()),
-        Extracted::Bool(truth) => (ISemantics::ValueKind::Bool, truth.abi_encode()),
+        Extracted::Bool(flag) => (ISemantics::ValueKind::Bool, flag.abi_encode()),
         Extracted::Bytes(bytes) => (ISemantics::ValueKind::Bytes, bytes),
     };
     frame.charge_words(value.len(), prices::ABI_WORD_GAS)?;

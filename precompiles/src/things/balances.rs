@@ -1,17 +1,19 @@
-//! Balances that pay for callbacks and triggers. They are the account's own wei: what stands here is a claim on it.
+//! The prepaid balances that pay for callbacks and triggers. Each is a claim on the wei that the precompile's account
+//! holds.
 //!
-//! `keccak256(account . 3)`: bits 0-127 free, 128-255 reserved for open requests, wei.
+//! `keccak256(account . 3)` holds the free wei in bits 0-127, and the wei reserved for open requests in bits 128-255.
 use super::{BALANCES, IThings, Result, custom};
-use crate::{Frame, slots::Field};
+use crate::{Frame, error::limit_exceeded, slots::Field};
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IPrecompile::Limit;
 
 const FREE: Field = Field::new(0, 128);
 const RESERVED: Field = Field::new(128, 128);
 const WEI_MAX: U256 = U256::from_limbs([u64::MAX, u64::MAX, 0, 0]);
 
-/// Free and reserved wei.
-pub(super) fn of(frame: &mut Frame<'_>, account: Address) -> Result<(U256, U256)> {
+/// Returns an account's free and reserved wei.
+pub(super) fn load(frame: &mut Frame<'_>, account: Address) -> Result<(U256, U256)> {
     let slot = frame.mapping_of_account(BALANCES, account)?;
     let word = frame.load(THINGS_ADDRESS, slot)?;
     Ok((FREE.get(word), RESERVED.get(word)))
@@ -19,54 +21,54 @@ pub(super) fn of(frame: &mut Frame<'_>, account: Address) -> Result<(U256, U256)
 
 fn set(frame: &mut Frame<'_>, account: Address, free: U256, reserved: U256) -> Result<()> {
     if free > WEI_MAX || reserved > WEI_MAX {
-        return Err(custom(&IThings::LimitExceeded { what: "balance".to_owned(), limit: WEI_MAX }));
+        return Err(limit_exceeded(Limit::Balance, WEI_MAX));
     }
     let slot = frame.mapping_of_account(BALANCES, account)?;
     frame.store(THINGS_ADDRESS, slot, RESERVED.set(FREE.set(U256::ZERO, free), reserved))
 }
 
-/// Adds wei that came with the call.
+/// Credits wei that was sent with the call.
 pub(super) fn fund(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result<()> {
     if wei.is_zero() {
         return Ok(());
     }
-    let (free, reserved) = of(frame, account)?;
+    let (free, reserved) = load(frame, account)?;
     set(frame, account, free.saturating_add(wei), reserved)?;
     frame.emit(THINGS_ADDRESS, &IThings::Funded { account, value: wei })
 }
 
-/// Adds wei that another account here gave up.
+/// Credits wei that was debited from another balance.
 pub(super) fn credit(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result<()> {
     if wei.is_zero() {
         return Ok(());
     }
-    let (free, reserved) = of(frame, account)?;
+    let (free, reserved) = load(frame, account)?;
     set(frame, account, free.saturating_add(wei), reserved)
 }
 
-/// Takes free wei; the claim goes to whoever the caller credits or pays. False: there is not so much.
+/// Debits free wei, which the caller must credit or pay out. Returns `false` if the balance is too low.
 pub(super) fn take(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result<bool> {
     if wei.is_zero() {
         return Ok(true);
     }
-    let (free, reserved) = of(frame, account)?;
+    let (free, reserved) = load(frame, account)?;
     let Some(left) = free.checked_sub(wei) else { return Ok(false) };
     set(frame, account, left, reserved)?;
     Ok(true)
 }
 
-/// Sets free wei aside.
+/// Moves free wei to the reserved balance.
 pub(super) fn reserve(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result<()> {
-    let (free, reserved) = of(frame, account)?;
+    let (free, reserved) = load(frame, account)?;
     match free.checked_sub(wei) {
         Some(left) => set(frame, account, left, reserved.saturating_add(wei)),
         None => Err(custom(&IThings::Underfunded { needed: wei })),
     }
 }
 
-/// Ends a reservation: `spent` of it is gone, the rest is free again.
+/// Ends a reservation of `wei`. The `spent` part is debited and the rest becomes free again.
 pub(super) fn release(frame: &mut Frame<'_>, account: Address, wei: U256, spent: U256) -> Result<()> {
-    let (free, reserved) = of(frame, account)?;
+    let (free, reserved) = load(frame, account)?;
     let back = wei.saturating_sub(spent);
     set(frame, account, free.saturating_add(back), reserved.saturating_sub(wei))
 }

@@ -1,44 +1,48 @@
-//! [`Thing`]: an entry of the registry, slot by slot. It is a single thing, a fleet, or an instance of a fleet.
+//! [`Thing`]: the storage layout of a registry entry, which is a single thing, a fleet or an instance of a fleet.
+//!
+//! An entry's *name* is its 32-byte on-chain identifier, and its *ID* is the URI from its Thing Description.
 //!
 //! ```text
 //! Thing at keccak256(name . 0):
-//!   +0  bits 0-159 owner (of a retired thing: the last one), 160-223 generation, 224-231 key type, 232 registered now,
-//!       240-247 the least whose word counts, 248-249 kind, 250 offline, 251 a fleet on which a trigger was set
+//!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
+//!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 is a fleet that has had a trigger
 //!   +1  bytes key
 //!   +2  string id
-//!   +3  keccak256 of the description, which is in the content table
-//!   +4  address[] gateways of its own
-//!   +5  mapping(address => Grant): bits 0-63 expiry, 64-71 operations, 72-135 generation in which it was given
-//!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) sequences that were published, a bit each
-//!   +7  open requests: bits 0-63 how many
+//!   +3  the blob hash of the description
+//!   +4  address[] assigned gateways
+//!   +5  mapping(address => Grant): bits 0-63 expiry, 64-71 operations, 72-135 generation in which it was granted
+//!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) bitmap of published sequence numbers
+//!   +7  open requests: bits 0-63 count (requests/list.rs)
 //!   +8  bits 0-31 length of the description
-//!   +9  mapping(address => uint256) open requests of each requester
-//!   +10 votes of gateways (vouching.rs, quorum.rs; of a fleet: fleets.rs)
-//! A fleet besides:
-//!   +11 its number, a new one in each generation
-//!   +12 devices that gateways may still enroll, +13 string that their ids begin with
-//! An instance takes two slots:
-//!   +0  with its fleet's number in the place of the owner
-//!   +3  keccak256 of its name and its values, a line each, which are in the content table
+//!   +9  mapping(address => uint256) number of open requests of each requester
+//!   +10 gateway votes (attestations.rs and quorum.rs; for a fleet, fleets.rs)
+//! A fleet also has:
+//!   +11 its fleet number, which changes with each generation
+//!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll
+//! An instance needs only two slots:
+//!   +0  as above, with the fleet number instead of the owner
+//!   +3  the hash of a blob with its name, followed by its values separated by newlines
 //! ```
 use super::{
-    FLEETS, IThings, Result, THINGS, Voucher, custom,
+    FLEETS, IThings, Result, THINGS, TrustLevel, custom,
     signatures::{key_type, parse_key},
 };
 use crate::{
-    Frame, PrecompileError, governance,
+    Frame, PrecompileError,
+    error::not_authorized,
+    governance,
     slots::{Field, address_word, offset, stored_length, word},
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
+use pervade_attestation::PublicKey;
 use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::fleet;
-use pervade_evidence::PublicKey;
 
 const OWNER: Field = Field::new(0, 160);
 const GENERATION: Field = Field::new(160, 64);
 const KEY_TYPE: Field = Field::new(224, 8);
 const REGISTERED: Field = Field::new(232, 8);
-const VOUCHER: Field = Field::new(240, 8);
+const TRUST_LEVEL: Field = Field::new(240, 8);
 const KIND: Field = Field::new(248, 2);
 const OFFLINE: Field = Field::new(250, 1);
 const WATCHED: Field = Field::new(251, 1);
@@ -53,37 +57,37 @@ const GRANTS: u64 = 5;
 pub(super) const SEQUENCES: u64 = 6;
 pub(super) const OPEN_REQUESTS: u64 = 7;
 const DESCRIPTION_BYTES: u64 = 8;
-/// Open requests of each requester.
+/// The offset of the number of open requests of each requester.
 pub(super) const REQUESTERS: u64 = 9;
-/// What gateways say that the thing did not sign.
+/// The offset of the gateways' votes on unsigned messages.
 pub(super) const VOTES: u64 = 10;
 pub(super) const FLEET_NUMBER: u64 = 11;
-pub(super) const ADMISSION: u64 = 12;
+pub(super) const ENROLLMENT_QUOTA: u64 = 12;
 pub(super) const PREFIX: u64 = 13;
-/// Finding and filling in the placeholders of a word of a Thing Model.
+/// The gas per word for finding and substituting the placeholders of a Thing Model.
 const MODEL_WORD_GAS: u64 = 300;
-/// Bit of a grant that lets its consumer watch.
+/// The bit of a grant that allows the consumer to watch the thing with triggers.
 pub(super) const WATCH_BIT: u8 = 3;
 
-/// What an entry is.
+/// The kind of a registry entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EntryKind {
     Single,
     Fleet,
     Instance,
 }
 
-/// An entry of the registry.
+/// A registry entry.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Thing {
     pub(super) slot: U256,
     head: U256,
-    /// Name, slot and head of an instance's fleet, unless that is retired.
+    /// The name, slot and head word of an instance's fleet, unless the fleet is retired.
     fleet: Option<(B256, U256, U256)>,
 }
 
 impl Thing {
-    /// The entry with a name, registered or not.
+    /// Loads the entry with this name, whether or not it is registered.
     pub(super) fn at(frame: &mut Frame<'_>, name: B256) -> Result<Self> {
         let slot = frame.mapping(THINGS, name)?;
         Self::at_slot(frame, slot)
@@ -91,7 +95,7 @@ impl Thing {
 
     fn at_slot(frame: &mut Frame<'_>, slot: U256) -> Result<Self> {
         let mut thing = Self { slot, head: frame.load(THINGS_ADDRESS, slot)?, fleet: None };
-        if thing.kind() == Kind::Instance {
+        if thing.kind() == EntryKind::Instance {
             let numbered = frame.mapping_of(FLEETS, OWNER.get(thing.head))?;
             let name = B256::from(frame.load(THINGS_ADDRESS, numbered)?);
             if !name.is_zero() {
@@ -102,7 +106,10 @@ impl Thing {
         Ok(thing)
     }
 
-    /// What looks like a registered entry around a slot that names a long value. Other slots name such values, too.
+    /// Returns the entry whose description slot is `description`, if the surrounding slots look like a registered
+    /// entry.
+    ///
+    /// This is a heuristic, because other slots hold blob hashes too.
     pub(super) fn with_description_at(frame: &mut Frame<'_>, description: U256) -> Result<Option<Self>> {
         let thing = Self::at_slot(frame, description.wrapping_sub(U256::from(DESCRIPTION)))?;
         let is_entry = thing.is_registered()
@@ -110,63 +117,64 @@ impl Thing {
         Ok(is_entry.then_some(thing))
     }
 
-    /// The thing, if it is registered now. A fleet is none.
+    /// Loads a registered single thing or instance. Returns `None` for a fleet or an unregistered name.
     pub(super) fn find(frame: &mut Frame<'_>, id: B256) -> Result<Option<Self>> {
         let thing = Self::at(frame, id)?;
-        Ok((thing.is_registered() && thing.kind() != Kind::Fleet).then_some(thing))
+        Ok((thing.is_registered() && thing.kind() != EntryKind::Fleet).then_some(thing))
     }
 
-    /// A registered thing.
+    /// Loads a registered single thing or instance, or reverts.
     pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Self> {
         let thing = Self::load_any(frame, id)?;
-        if thing.kind() == Kind::Fleet {
-            return Err(PrecompileError::reason("this is a fleet: name one of its instances"));
+        if thing.kind() == EntryKind::Fleet {
+            return Err(custom(&IThings::IsFleet { thing: id }));
         }
         Ok(thing)
     }
 
-    /// A registered thing or fleet.
+    /// Loads a registered thing or fleet, or reverts.
     pub(super) fn load_any(frame: &mut Frame<'_>, id: B256) -> Result<Self> {
         let thing = Self::at(frame, id)?;
         if thing.is_registered() { Ok(thing) } else { Err(custom(&IThings::UnknownThing { thing: id })) }
     }
 
     pub(super) fn is_registered(&self) -> bool {
-        !REGISTERED.get(self.head).is_zero() && (self.kind() != Kind::Instance || self.fleet.is_some())
+        !REGISTERED.get(self.head).is_zero() && (self.kind() != EntryKind::Instance || self.fleet.is_some())
     }
 
-    /// Whether nobody else has had the entry.
+    /// Returns whether the entry has never been registered, or `account` was its last owner.
     pub(super) fn is_free_for(&self, account: Address) -> bool {
         self.generation() == 0 || self.owner() == account
     }
 
-    pub(super) fn kind(&self) -> Kind {
+    pub(super) fn kind(&self) -> EntryKind {
         match KIND.get_u64(self.head) {
-            0 => Kind::Single,
-            1 => Kind::Fleet,
-            _ => Kind::Instance,
+            0 => EntryKind::Single,
+            1 => EntryKind::Fleet,
+            _ => EntryKind::Instance,
         }
     }
 
-    /// The fleet that it is an instance of, or was retired from.
+    /// Returns the fleet of an instance, even if the instance is retired.
     pub(super) fn fleet(&self) -> Option<B256> {
         self.fleet.map(|(name, ..)| name)
     }
 
-    /// Name and generation of its fleet, if a trigger was ever set on that.
+    /// Returns the name and generation of an instance's fleet, if a trigger was ever created on the fleet.
     pub(super) fn watched_fleet(&self) -> Option<(B256, u64)> {
         let (name, _, head) = self.fleet?;
         (!WATCHED.get(head).is_zero()).then(|| (name, GENERATION.get_u64(head)))
     }
 
-    /// The entry with its owner, gateways and voucher: its fleet's, or its own.
+    /// Returns the entry that holds the owner, gateways and minimum trust level: the fleet for an instance, otherwise
+    /// itself.
     pub(super) fn settings(&self) -> Self {
         self.fleet.map_or(*self, |(_, slot, head)| Self { slot, head, fleet: None })
     }
 
     pub(super) fn check_owner(&self, frame: &Frame<'_>) -> Result<()> {
         let caller = frame.call().caller;
-        if self.owner() == caller { Ok(()) } else { Err(custom(&IThings::NotAuthorized { caller })) }
+        if self.owner() == caller { Ok(()) } else { Err(not_authorized(caller)) }
     }
 
     pub(super) fn owner(&self) -> Address {
@@ -185,12 +193,12 @@ impl Thing {
         IThings::KeyType::try_from(KEY_TYPE.get(self.head).byte(0)).unwrap_or(IThings::KeyType::__Invalid)
     }
 
-    /// The least whose word counts as the thing's.
-    pub(super) fn voucher(&self) -> Voucher {
-        Voucher::try_from(VOUCHER.get(self.settings().head).byte(0)).unwrap_or(Voucher::None)
+    /// Returns the minimum trust level.
+    pub(super) fn trust_level(&self) -> TrustLevel {
+        TrustLevel::try_from(TRUST_LEVEL.get(self.settings().head).byte(0)).unwrap_or(TrustLevel::None)
     }
 
-    /// Its key, parsed; `None` if it has none.
+    /// Returns the parsed public key, or `None` if the thing has none.
     pub(super) fn key(&self, frame: &mut Frame<'_>) -> Result<Option<PublicKey>> {
         if self.key_type() == IThings::KeyType::None {
             return Ok(None);
@@ -200,39 +208,39 @@ impl Thing {
         parse_key(frame, kind, &bytes)
     }
 
-    /// The id of a single thing or a fleet.
+    /// Returns the ID of a single thing or a fleet.
     pub(super) fn id(&self, frame: &mut Frame<'_>) -> Result<String> {
         Ok(String::from_utf8(frame.load_bytes(THINGS_ADDRESS, offset(self.slot, ID))?).unwrap_or_default())
     }
 
     pub(super) fn id_and_description(&self, frame: &mut Frame<'_>) -> Result<(String, Bytes)> {
-        if self.kind() != Kind::Instance {
+        if self.kind() != EntryKind::Instance {
             return Ok((self.id(frame)?, self.document(frame)?));
         }
         let (fleet_id, model, values) =
             (self.settings().id(frame)?, self.settings().model(frame)?, self.values(frame)?);
         let named: Vec<_> =
             fleet::variables(&fleet_id, &model).into_iter().zip(values.iter().map(String::as_str)).collect();
-        let id = fleet::instance_id(&fleet_id, &named).map_err(PrecompileError::reason)?;
-        let description = fleet::describe(&model, (&fleet_id, &id), &named).map_err(PrecompileError::reason)?;
+        let id = fleet::instance_id(&fleet_id, &named).map_err(PrecompileError::internal)?;
+        let description = fleet::describe(&model, (&fleet_id, &id), &named).map_err(PrecompileError::internal)?;
         Ok((id, description.into_bytes().into()))
     }
 
     pub(super) fn description(&self, frame: &mut Frame<'_>) -> Result<Bytes> {
         match self.kind() {
-            Kind::Instance => Ok(self.id_and_description(frame)?.1),
+            EntryKind::Instance => Ok(self.id_and_description(frame)?.1),
             _ => self.document(frame),
         }
     }
 
-    /// The Thing Model of a fleet.
+    /// Returns the Thing Model of a fleet.
     pub(super) fn model(&self, frame: &mut Frame<'_>) -> Result<String> {
         let model = self.document(frame)?;
         frame.charge_words(model.len(), MODEL_WORD_GAS)?;
         Ok(String::from_utf8_lossy(&model).into_owned())
     }
 
-    /// The values of an instance.
+    /// Returns the variable values of an instance.
     pub(super) fn values(&self, frame: &mut Frame<'_>) -> Result<Vec<String>> {
         let record = self.instance_record(frame)?;
         let lines = String::from_utf8_lossy(record.get(B256::len_bytes()..).unwrap_or_default());
@@ -254,7 +262,7 @@ impl Thing {
         if length == 0 { Ok(Bytes::new()) } else { frame.content(hash) }
     }
 
-    /// Gateways that may serve it now: its own, or else the chain's.
+    /// Returns the thing's assigned gateways, or the chain's gateways if it has none.
     pub(super) fn gateways(&self, frame: &mut Frame<'_>) -> Result<Vec<Address>> {
         let slot = offset(self.settings().slot, GATEWAYS);
         let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
@@ -264,7 +272,7 @@ impl Thing {
         read_accounts(frame, slot)
     }
 
-    /// Whether an account may do something: the owner may do all.
+    /// Returns whether an account is the owner or has an unexpired grant for the operation with this bit.
     pub(super) fn allows(&self, frame: &mut Frame<'_>, consumer: Address, bit: u8) -> Result<bool> {
         if consumer == self.owner() {
             return Ok(true);
@@ -274,7 +282,7 @@ impl Thing {
         Ok(has && frame.call().block_timestamp <= expiry)
     }
 
-    /// Operations and expiry of an account's grant. An instance without one of its own has its fleet's.
+    /// Returns the operations and expiry of an account's grant. An instance falls back to the grant on its fleet.
     pub(super) fn grant(&self, frame: &mut Frame<'_>, consumer: Address) -> Result<(u8, u64)> {
         let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
         let grant = frame.load(THINGS_ADDRESS, slot)?;
@@ -288,46 +296,48 @@ impl Thing {
         &self,
         frame: &mut Frame<'_>,
         consumer: Address,
-        (operations, expiry): (u8, u64),
+        operations: u8,
+        expiry: u64,
     ) -> Result<()> {
         let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
         let word = OPERATIONS.set_u64(EXPIRY.set_u64(U256::ZERO, expiry), operations.into());
         frame.store(THINGS_ADDRESS, slot, GRANT_GENERATION.set_u64(word, self.generation()))
     }
 
-    /// Begins the next generation of a single thing or a fleet.
-    pub(super) fn begin(
+    /// Registers the next generation of a single thing or a fleet.
+    pub(super) fn register(
         &mut self,
         frame: &mut Frame<'_>,
-        what: (Kind, IThings::KeyType),
+        kind: EntryKind,
+        key_type: IThings::KeyType,
         owner: Address,
         id: &str,
     ) -> Result<()> {
-        self.set_head(frame, OWNER.set_address(self.next_generation(what), owner))?;
+        self.set_head(frame, OWNER.set_address(self.next_generation(kind, key_type), owner))?;
         frame.store_bytes(THINGS_ADDRESS, offset(self.slot, ID), id.as_bytes())
     }
 
-    /// Begins the next generation of an instance.
+    /// Registers the next generation of an instance.
     pub(super) fn join(&mut self, frame: &mut Frame<'_>, fleet: &Self) -> Result<()> {
         if self.generation() > 0 {
             frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
         }
         let number = frame.load(THINGS_ADDRESS, offset(fleet.slot, FLEET_NUMBER))?;
-        self.set_head(frame, OWNER.set(self.next_generation((Kind::Instance, IThings::KeyType::None)), number))
+        self.set_head(frame, OWNER.set(self.next_generation(EntryKind::Instance, IThings::KeyType::None), number))
     }
 
-    fn next_generation(&self, (kind, key_type): (Kind, IThings::KeyType)) -> U256 {
+    fn next_generation(&self, kind: EntryKind, key_type: IThings::KeyType) -> U256 {
         let head = GENERATION.set_u64(U256::ZERO, self.generation().saturating_add(1));
         KIND.set_u64(REGISTERED.set_u64(KEY_TYPE.set_u64(head, u64::from(key_type as u8)), 1), kind as u64)
     }
 
     pub(super) fn retire(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         write_accounts(frame, offset(self.slot, GATEWAYS), &[])?;
-        if self.kind() == Kind::Fleet {
+        if self.kind() == EntryKind::Fleet {
             let number = frame.load(THINGS_ADDRESS, offset(self.slot, FLEET_NUMBER))?;
             let numbered = frame.mapping_of(FLEETS, number)?;
             frame.store(THINGS_ADDRESS, numbered, U256::ZERO)?;
-            frame.store(THINGS_ADDRESS, offset(self.slot, ADMISSION), U256::ZERO)?;
+            frame.store(THINGS_ADDRESS, offset(self.slot, ENROLLMENT_QUOTA), U256::ZERO)?;
         }
         self.set_head(frame, REGISTERED.set_u64(self.head, 0))
     }
@@ -340,8 +350,8 @@ impl Thing {
         self.set_head(frame, KEY_TYPE.set_u64(self.head, u64::from(key_type as u8)))
     }
 
-    pub(super) fn set_voucher(&mut self, frame: &mut Frame<'_>, least: Voucher) -> Result<()> {
-        self.set_head(frame, VOUCHER.set_u64(self.head, u64::from(least as u8)))
+    pub(super) fn set_min_trust_level(&mut self, frame: &mut Frame<'_>, minimum: TrustLevel) -> Result<()> {
+        self.set_head(frame, TRUST_LEVEL.set_u64(self.head, u64::from(minimum as u8)))
     }
 
     pub(super) fn set_offline(&mut self, frame: &mut Frame<'_>, is_offline: bool) -> Result<()> {
@@ -376,8 +386,8 @@ pub(super) fn read_accounts(frame: &mut Frame<'_>, slot: U256) -> Result<Vec<Add
     let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
     let first = frame.elements(slot)?;
     let mut accounts = Vec::new();
-    for place in 0..count {
-        accounts.push(Address::from_word(B256::from(frame.load(THINGS_ADDRESS, offset(first, place))?)));
+    for index in 0..count {
+        accounts.push(Address::from_word(B256::from(frame.load(THINGS_ADDRESS, offset(first, index))?)));
     }
     Ok(accounts)
 }
@@ -388,11 +398,11 @@ pub(super) fn write_accounts(frame: &mut Frame<'_>, slot: U256, accounts: &[Addr
     let after = u64::try_from(accounts.len()).unwrap_or(u64::MAX);
     let first = frame.elements(slot)?;
     frame.store(THINGS_ADDRESS, slot, U256::from(after))?;
-    for (place, account) in (0u64..).zip(accounts) {
-        frame.store(THINGS_ADDRESS, offset(first, place), address_word(*account))?;
+    for (index, account) in (0u64..).zip(accounts) {
+        frame.store(THINGS_ADDRESS, offset(first, index), address_word(*account))?;
     }
-    for place in after..before {
-        frame.store(THINGS_ADDRESS, offset(first, place), U256::ZERO)?;
+    for index in after..before {
+        frame.store(THINGS_ADDRESS, offset(first, index), U256::ZERO)?;
     }
     Ok(())
 }

@@ -1,19 +1,21 @@
-//! Fleets: one Thing Model, and many things that differ by the values of its variables. The layout is in `entry.rs`.
+//! Fleets, whose instances share one Thing Model and differ in the values of its variables. See `entry.rs` for the
+//! storage layout.
 use super::{
-    FLEET_COUNT, FLEETS, IThings, Result, Voucher, custom,
-    entry::{ADMISSION, FLEET_NUMBER, Kind, PREFIX, Thing, VOTES},
+    FLEET_COUNT, FLEETS, IThings, Result, TrustLevel, custom,
+    entry::{ENROLLMENT_QUOTA, EntryKind, FLEET_NUMBER, PREFIX, Thing, VOTES},
     quorum, registry,
 };
 use crate::{
     Frame, PrecompileError,
+    error::{check_limit, not_authorized},
     slots::{offset, word},
 };
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX, THING_ID_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::fleet;
+use pervade_contracts::{IPrecompile::Limit, fleet};
 
-/// Checking the values of an instance, making its id and hashing it.
+/// The gas for validating an instance's values, and for building and hashing its ID.
 const INSTANCE_GAS: u64 = 3_000;
 
 pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) -> Result<B256> {
@@ -22,7 +24,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) 
     let name = registry::name(frame, IThings::KeyType::None, &call.id, owner)?;
     let mut entry = Thing::at(frame, name)?;
     if entry.is_registered() || !entry.is_free_for(owner) {
-        return Err(custom(&IThings::NotAuthorized { caller: owner }));
+        return Err(not_authorized(owner));
     }
     registry::check_model(frame, &call.id, &call.model)?;
     let number = frame.load(THINGS_ADDRESS, FLEET_COUNT)?.saturating_add(U256::ONE);
@@ -30,7 +32,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) 
     let numbered = frame.mapping_of(FLEETS, number)?;
     frame.store(THINGS_ADDRESS, numbered, word(name))?;
     frame.store(THINGS_ADDRESS, offset(entry.slot, FLEET_NUMBER), number)?;
-    entry.begin(frame, (Kind::Fleet, IThings::KeyType::None), owner, &call.id)?;
+    entry.register(frame, EntryKind::Fleet, IThings::KeyType::None, owner, &call.id)?;
     entry.set_description(frame, &call.model)?;
     let generation = entry.generation();
     frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id: call.id, generation })?;
@@ -39,66 +41,64 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) 
 
 fn load(frame: &mut Frame<'_>, name: B256) -> Result<Thing> {
     let entry = Thing::load_any(frame, name)?;
-    if entry.kind() != Kind::Fleet {
-        return Err(PrecompileError::reason("this is a single thing, not a fleet"));
+    if entry.kind() != EntryKind::Fleet {
+        return Err(custom(&IThings::NotFleet { thing: name }));
     }
     Ok(entry)
 }
 
-pub(super) fn set_admission(
+pub(super) fn set_enrollment_quota(
     frame: &mut Frame<'_>,
-    call: IThings::setAdmissionCall,
-) -> Result<IThings::setAdmissionReturn> {
+    call: IThings::setEnrollmentQuotaCall,
+) -> Result<IThings::setEnrollmentQuotaReturn> {
     let entry = load(frame, call.fleet)?;
     entry.check_owner(frame)?;
-    if call.prefix.len() > THING_ID_BYTES_MAX {
-        return Err(registry::exceeded("prefix", THING_ID_BYTES_MAX));
-    }
-    frame.store(THINGS_ADDRESS, offset(entry.slot, ADMISSION), U256::from(call.places))?;
+    check_limit(Limit::IdPrefixBytes, call.prefix.len(), THING_ID_BYTES_MAX)?;
+    frame.store(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA), U256::from(call.quota))?;
     frame.store_bytes(THINGS_ADDRESS, offset(entry.slot, PREFIX), call.prefix.as_bytes())?;
-    frame
-        .emit(THINGS_ADDRESS, &IThings::AdmissionSet { fleet: call.fleet, places: call.places, prefix: call.prefix })?;
-    Ok(IThings::setAdmissionReturn {})
+    frame.emit(
+        THINGS_ADDRESS,
+        &IThings::EnrollmentQuotaSet { fleet: call.fleet, quota: call.quota, prefix: call.prefix },
+    )?;
+    Ok(IThings::setEnrollmentQuotaReturn {})
 }
 
-pub(super) fn admission_of(
+pub(super) fn enrollment_quota_of(
     frame: &mut Frame<'_>,
-    call: IThings::admissionOfCall,
-) -> Result<IThings::admissionOfReturn> {
+    call: IThings::enrollmentQuotaOfCall,
+) -> Result<IThings::enrollmentQuotaOfReturn> {
     let entry = load(frame, call.fleet)?;
-    let places = match registry::may_register(frame, entry.owner())? {
-        true => frame.load(THINGS_ADDRESS, offset(entry.slot, ADMISSION))?.saturating_to(),
+    let quota = match registry::may_register(frame, entry.owner())? {
+        true => frame.load(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA))?.saturating_to(),
         false => 0,
     };
     let prefix = frame.load_bytes(THINGS_ADDRESS, offset(entry.slot, PREFIX))?;
-    Ok(IThings::admissionOfReturn { places, prefix: String::from_utf8(prefix).unwrap_or_default() })
+    Ok(IThings::enrollmentQuotaOfReturn { quota, prefix: String::from_utf8(prefix).unwrap_or_default() })
 }
 
 pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result<Vec<B256>> {
-    if call.instances.len() > ENROLL_INSTANCES_MAX {
-        return Err(registry::exceeded("instances", ENROLL_INSTANCES_MAX));
-    }
+    check_limit(Limit::BatchItems, call.instances.len(), ENROLL_INSTANCES_MAX)?;
     let entry = load(frame, call.fleet)?;
     let (caller, owner) = (frame.call().caller, entry.owner());
-    let mut admission = match caller == owner && registry::may_register(frame, owner)? {
+    let mut enrollment = match caller == owner && registry::may_register(frame, owner)? {
         true => None,
-        false => Some(Admission::of(frame, call.fleet, &entry, caller)?),
+        false => Some(GatewayEnrollment::load(frame, call.fleet, &entry, caller)?),
     };
     let (fleet_id, model) = (entry.id(frame)?, entry.model(frame)?);
     let variables = fleet::variables(&fleet_id, &model);
     let mut names = Vec::with_capacity(call.instances.len());
     for values in &call.instances {
         frame.charge(INSTANCE_GAS)?;
-        let invalid = |reason| custom(&IThings::InvalidDescription { reason });
+        let invalid = |reason: String| PrecompileError::with_diagnostic(&IThings::InvalidInstance {}, reason);
         if values.len() != variables.len() {
-            return Err(invalid(format!("an instance has one value for each of {}", variables.join(", "))));
+            return Err(invalid(format!("an instance needs one value for each of {}", variables.join(", "))));
         }
         let named: Vec<_> = variables.iter().copied().zip(values.iter().map(String::as_str)).collect();
         let id = fleet::instance_id(&fleet_id, &named).map_err(invalid)?;
         let name = fleet::instance_name(call.fleet, &id);
         let mut instance = Thing::at(frame, name)?;
-        if let Some(admission) = &mut admission
-            && (instance.fleet().is_some() || !admission.admits(frame, &entry, &id, values)?)
+        if let Some(enrollment) = &mut enrollment
+            && (instance.fleet().is_some() || !enrollment.admits(frame, &entry, &id, values)?)
         {
             names.push(B256::ZERO);
             continue;
@@ -116,9 +116,7 @@ pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result
 }
 
 pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall) -> Result<Vec<IThings::Instance>> {
-    if call.things.len() > BATCH_MESSAGES_MAX {
-        return Err(registry::exceeded("things", BATCH_MESSAGES_MAX));
-    }
+    check_limit(Limit::BatchItems, call.things.len(), BATCH_MESSAGES_MAX)?;
     let instance = |name| {
         let entry = Thing::at(frame, name)?;
         let fleet = entry.fleet();
@@ -128,26 +126,27 @@ pub(super) fn instances_of(frame: &mut Frame<'_>, call: IThings::instancesOfCall
     call.things.into_iter().map(instance).collect()
 }
 
-/// The owner's rule for devices that a gateway has heard.
-struct Admission {
-    rule: IThings::admissionOfReturn,
+/// The enrollment quota as it applies to a call from one of the fleet's gateways.
+struct GatewayEnrollment {
+    rule: IThings::enrollmentQuotaOfReturn,
     gateway: quorum::Voter,
 }
 
-impl Admission {
-    fn of(frame: &mut Frame<'_>, fleet: B256, entry: &Thing, caller: Address) -> Result<Self> {
+impl GatewayEnrollment {
+    fn load(frame: &mut Frame<'_>, fleet: B256, entry: &Thing, caller: Address) -> Result<Self> {
         let gateways = entry.gateways(frame)?;
         let gateway = quorum::Voter::among(frame, &gateways)?;
-        let gateway = gateway.ok_or_else(|| custom(&IThings::NotAuthorized { caller }))?;
-        Ok(Self { rule: admission_of(frame, IThings::admissionOfCall { fleet })?, gateway })
+        let gateway = gateway.ok_or_else(|| not_authorized(caller))?;
+        Ok(Self { rule: enrollment_quota_of(frame, IThings::enrollmentQuotaOfCall { fleet })?, gateway })
     }
 
-    /// Takes a place for a new device, if the rule allows it, and enough gateways have heard it.
+    /// Records the gateway's vote for a new device. Uses up one unit of the quota and returns `true` if the device can
+    /// be enrolled.
     fn admits(&mut self, frame: &mut Frame<'_>, entry: &Thing, id: &str, values: &[String]) -> Result<bool> {
-        let Some(left) = self.rule.places.checked_sub(1).filter(|_| id.starts_with(&self.rule.prefix)) else {
+        let Some(left) = self.rule.quota.checked_sub(1).filter(|_| id.starts_with(&self.rule.prefix)) else {
             return Ok(false);
         };
-        if entry.voucher() != Voucher::Gateway && self.gateway.quorum > 1 {
+        if entry.trust_level() != TrustLevel::Gateway && self.gateway.quorum > 1 {
             let device = frame.keccak(&(entry.generation(), self.gateway.list, values).abi_encode_params())?;
             let slot = frame.mapping(offset(entry.slot, VOTES), device)?;
             let voters = frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>() | self.gateway.bit;
@@ -157,8 +156,8 @@ impl Admission {
                 return Ok(false);
             }
         }
-        self.rule.places = left;
-        frame.store(THINGS_ADDRESS, offset(entry.slot, ADMISSION), U256::from(left))?;
+        self.rule.quota = left;
+        frame.store(THINGS_ADDRESS, offset(entry.slot, ENROLLMENT_QUOTA), U256::from(left))?;
         Ok(true)
     }
 }

@@ -1,100 +1,112 @@
-//! What a thing said, as triggers see it.
-use super::{Result, Voucher};
-use crate::{Frame, PrecompileError, semantics::Reader};
+//! Decodes a thing's payloads and converts the observations to the form that triggers evaluate.
+use super::{Result, TrustLevel};
+use crate::{
+    Frame, PrecompileError,
+    semantics::{PayloadDecoder, future_time},
+};
 use alloy_primitives::{B256, I256};
 use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
-use pervade_semantics::{Error, LeftOut, ValueKind};
+use pervade_semantics::{ValueKind, ValueRejected};
 
-/// One observation whose source is a thing.
+/// An observation whose source is a thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
-    /// What it is about: the thing itself, or another one that it met.
+    /// The subject, which is the thing itself or another thing that it encountered.
     pub subject: B256,
-    /// The model that names the property.
+    /// The model that defines the property.
     pub model: B256,
-    /// keccak256 of the property's IRI.
+    /// The keccak256 hash of the property's IRI.
     pub property: B256,
-    /// Whether `number` packs a position.
+    /// Whether `number` is a packed position.
     pub is_position: bool,
-    /// Its value, in units of 10^exponent.
+    /// The value in units of 10^`exponent`.
     pub number: I256,
-    /// See `number`.
+    /// The decimal exponent of `number`.
     pub exponent: i8,
-    /// Unix milliseconds.
+    /// The time of the observation in Unix milliseconds.
     pub time_ms: u64,
 }
 
-/// Canonical observations and how they were come by.
-pub(super) struct Said {
-    pub(super) reader: Reader,
-    pub(super) said: pervade_semantics::Said,
+/// The observations of one payload, with the mapping that decoded them and the payload's hash.
+pub(super) struct ThingObservations {
+    pub(super) decoder: PayloadDecoder,
+    pub(super) payload: pervade_semantics::DecodedPayload,
     pub(super) payload_hash: B256,
 }
 
-impl Said {
-    /// What a thing's payload says. `None`: the mapping does not exist or refuses it, or it speaks of the future only.
+impl ThingObservations {
+    /// Decodes a thing's payload. Returns `None` if the mapping does not exist or rejects the payload, or if all
+    /// observations lie in the future.
     pub(super) fn read(
         frame: &mut Frame<'_>,
         thing: B256,
         mapping: B256,
         payload: &[u8],
-        said_at_ms: u64,
+        default_time_ms: u64,
     ) -> Result<Option<Self>> {
-        let Some(reader) = load_reader(frame, mapping)? else { return Ok(None) };
+        let Some(decoder) = load_decoder(frame, mapping)? else { return Ok(None) };
         let payload_hash = frame.keccak(payload)?;
-        Self::read_with(frame, thing, reader, (payload, payload_hash), said_at_ms)
+        Self::read_with(frame, thing, decoder, payload, payload_hash, default_time_ms)
     }
 
-    /// The same with a mapping that is loaded. Values from the future are left out.
+    /// Decodes a payload with a loaded mapping. Observations that lie in the future become rejected values.
     pub(super) fn read_with(
         frame: &mut Frame<'_>,
         thing: B256,
-        reader: Reader,
-        (payload, payload_hash): (&[u8], B256),
-        said_at_ms: u64,
+        decoder: PayloadDecoder,
+        payload: &[u8],
+        payload_hash: B256,
+        default_time_ms: u64,
     ) -> Result<Option<Self>> {
-        let Some(mut said) = unless_reverted(reader.read(frame, thing, payload, said_at_ms))? else { return Ok(None) };
-        let (latest_ms, said_nothing) = (latest_ms(frame), said.observations.is_empty());
-        for ahead in said.observations.extract_if(.., |said| said.time_ms > latest_ms) {
-            let reason = Error::LimitExceeded { what: "milliseconds after the block", limit: OBSERVED_AHEAD_MS_MAX };
-            said.left_out.push(LeftOut { rule: String::new(), property: ahead.property, reason });
+        let Some(mut decoded) = unless_reverted(decoder.read(frame, thing, payload, default_time_ms))? else {
+            return Ok(None);
+        };
+        let (latest_ms, was_empty) = (latest_ms(frame), decoded.observations.is_empty());
+        for ahead in decoded.observations.extract_if(.., |observation| observation.time_ms > latest_ms) {
+            let reason = future_time();
+            decoded.rejected.push(ValueRejected { rule: String::new(), property: ahead.property, reason });
         }
-        Ok((said_nothing || !said.observations.is_empty()).then_some(Self { reader, said, payload_hash }))
+        Ok((was_empty || !decoded.observations.is_empty()).then_some(Self { decoder, payload: decoded, payload_hash }))
     }
 
-    /// Whether any of it is further in the future than a clock may be wrong.
+    /// Returns whether any observation lies further in the future than the allowed clock skew.
     pub(super) fn is_ahead(&self, frame: &Frame<'_>) -> bool {
         let latest_ms = latest_ms(frame);
-        self.said.observations.iter().any(|said| said.time_ms > latest_ms)
+        self.payload.observations.iter().any(|observation| observation.time_ms > latest_ms)
     }
 
-    /// Keeps it as the latest that a thing said; answers it as triggers see it, the oldest first.
-    pub(super) fn keep(&self, frame: &mut Frame<'_>, thing: B256, voucher: Voucher) -> Result<Vec<Observation>> {
-        self.reader.keep(frame, thing, &self.said, (self.payload_hash, voucher as u8))?;
-        let model = self.reader.model();
-        let of_thing = |said: &pervade_semantics::Observation| Observation {
-            subject: said.subject,
+    /// Stores the observations as the thing's latest values, and returns them for trigger evaluation, oldest first.
+    pub(super) fn record(
+        &self,
+        frame: &mut Frame<'_>,
+        thing: B256,
+        trust_level: TrustLevel,
+    ) -> Result<Vec<Observation>> {
+        self.decoder.record(frame, thing, &self.payload, self.payload_hash, trust_level as u8)?;
+        let model = self.decoder.model();
+        let convert = |observation: &pervade_semantics::Observation| Observation {
+            subject: observation.subject,
             model,
-            property: said.property,
-            is_position: said.kind == ValueKind::Position,
-            number: said.number,
-            exponent: said.exponent,
-            time_ms: said.time_ms,
+            property: observation.property,
+            is_position: observation.kind == ValueKind::Position,
+            number: observation.number,
+            exponent: observation.exponent,
+            time_ms: observation.time_ms,
         };
-        let mut observations: Vec<_> = self.said.observations.iter().map(of_thing).collect();
-        observations.sort_by_key(|said| said.time_ms);
+        let mut observations: Vec<_> = self.payload.observations.iter().map(convert).collect();
+        observations.sort_by_key(|observation| observation.time_ms);
         Ok(observations)
     }
 }
 
-/// The latest time that something may have been observed at, unix milliseconds.
+/// Returns the latest acceptable observation time in Unix milliseconds.
 pub(super) fn latest_ms(frame: &Frame<'_>) -> u64 {
     frame.call().block_timestamp.saturating_mul(1_000).saturating_add(OBSERVED_AHEAD_MS_MAX)
 }
 
-/// `None`: there is no such mapping.
-pub(super) fn load_reader(frame: &mut Frame<'_>, mapping: B256) -> Result<Option<Reader>> {
-    unless_reverted(Reader::load(frame, mapping))
+/// Loads a mapping, or returns `None` if it does not exist.
+pub(super) fn load_decoder(frame: &mut Frame<'_>, mapping: B256) -> Result<Option<PayloadDecoder>> {
+    unless_reverted(PayloadDecoder::load(frame, mapping))
 }
 
 fn unless_reverted<T>(done: Result<T>) -> Result<Option<T>> {

@@ -1,11 +1,13 @@
-//! What due work pays for gas: the block's base fee, and more while there is more of it than fits.
+//! The gas price of scheduled calls: the base fee, or more while the end-of-block phase is congested.
 //!
 //! ```text
-//! slot 18: bits 0-63 price in block N, 64-127 price in the one after it, 128-191 N
+//! slot 18: bits 0-63 price in block N, 64-127 price in block N + 1, 128-191 N
 //! ```
-//! Due work has its own part of each block, so the base fee does not feel its congestion: many payers who burn their gas would
-//! hold the others up at the lowest price. As with the base fee (EIP-1559) the price rises by an eighth with every block in which work that would
-//! pay it found no room, and falls as fast; what may not pay so much waits meanwhile.
+//!
+//! Scheduled calls have their own share of each block, so their congestion does not raise the base fee. Without a
+//! separate price, payers could delay all others at the minimum price. Like the base fee (EIP-1559), the price rises by
+//! an eighth after each block that had no capacity for a call willing to pay it, and otherwise falls at the same rate.
+//! Calls with a lower maximum fee wait.
 use super::{DUE_PRICE, Result};
 use crate::{Frame, slots::Field};
 use alloy_primitives::U256;
@@ -14,10 +16,10 @@ use pervade_chainspec::params::{BASE_FEE_MAX_CHANGE_DENOMINATOR, THINGS_ADDRESS}
 const NOW: Field = Field::new(0, 64);
 const NEXT: Field = Field::new(64, 64);
 const NUMBER: Field = Field::new(128, 64);
-/// Blocks after which nothing is left of any congestion: (7/8)^128 is less than 2^-24.
+/// The number of blocks after which any congestion has decayed, since (7/8)^128 is less than 2^-24.
 const FORGOTTEN_AFTER_BLOCKS: u64 = 128;
 
-/// Wei per gas in this block.
+/// Returns the price in the current block, in wei per gas.
 pub(super) fn of_block(frame: &mut Frame<'_>) -> Result<u64> {
     let (base_fee, number) = (frame.call().base_fee, frame.call().block_number);
     if base_fee == 0 {
@@ -38,10 +40,10 @@ pub(super) fn of_block(frame: &mut Frame<'_>) -> Result<u64> {
     Ok(price.max(base_fee))
 }
 
-/// Notes whether this block had too little room for the work that would have paid its price.
+/// Records whether the current block lacked capacity for calls that would have paid its price.
 pub(super) fn note(frame: &mut Frame<'_>, is_congested: bool) -> Result<()> {
     let now = of_block(frame)?;
-    // Without congestion, now or before, there is nothing to remember.
+    // Without current or past congestion there is nothing to store.
     if now == 0 || (!is_congested && now <= frame.call().base_fee) {
         return Ok(());
     }

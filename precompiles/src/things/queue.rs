@@ -1,14 +1,16 @@
-//! The queue of due work: first in, first out for each payer, payers in turn.
+//! The queue of scheduled calls. Payers are served round-robin, and each payer's calls are served in FIFO order.
 //!
 //! ```text
-//! slot 4                      ring of payers with work: bits 0-63 next to serve, 64-127 next free place
-//! keccak256(place . 5)        payer at a place of the ring
-//! keccak256(payer . 6)        a payer's items: bits 0-63 next to serve, 64-127 next free place
-//! keccak256(i . keccak256(payer . 7))   its item i
+//! slot 4                                the ring of payers with calls: bits 0-63 head, 64-127 tail
+//! keccak256(i . 5)                      the payer at index i of the ring
+//! keccak256(payer . 6)                  the payer's list: bits 0-63 head, 64-127 tail
+//! keccak256(i . keccak256(payer . 7))   entry i of the payer's list
 //! ```
-//! An item is a kind in the highest byte and an id in the rest. Kind 3: what the payer has in the wheel's bucket of a second;
-//! it stays first until nothing is left there.
-use super::{PAYER_ITEMS, PAYERS, RING, RING_PLACES, Result};
+//!
+//! An entry has its kind in the highest byte and an ID in the rest. Kind 3 stands for all of the payer's calls in one
+//! bucket of the timer wheel. Such an entry stays at the head of the list until the bucket has no calls of the payer
+//! left.
+use super::{PAYER_ITEMS, PAYERS, RING, RING_PAYERS, Result};
 use crate::{
     Frame,
     slots::{Field, address_word},
@@ -21,17 +23,18 @@ const TAIL: Field = Field::new(64, 64);
 const KIND: Field = Field::new(248, 8);
 const ID: Field = Field::new(0, 248);
 
-/// A piece of work that is due, or will be.
+/// A call that the end-of-block phase executes when it is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Item {
-    /// A trigger's action. Bits 0-63 are its id; the rest names the instance, if it is on a fleet.
+pub enum ScheduledCall {
+    /// A trigger's action. Bits 0-63 are the trigger's ID. For a trigger on a fleet, the other bits identify the
+    /// instance.
     Trigger(U256),
-    /// A request's callback, or its end after the deadline.
+    /// A request's callback or expiry.
     Request(U256),
 }
 
-impl Item {
-    /// What stands for it in slots and calldata.
+impl ScheduledCall {
+    /// Returns the encoding that is used in storage and in calldata.
     pub fn word(self) -> U256 {
         let (kind, id) = match self {
             Self::Trigger(id) => (1, id),
@@ -40,7 +43,7 @@ impl Item {
         KIND.set_u64(id, kind)
     }
 
-    /// Reads [`Self::word`].
+    /// Decodes the result of [`Self::word`].
     pub fn from_word(word: U256) -> Option<Self> {
         match KIND.get_u64(word) {
             1 => Some(Self::Trigger(ID.get(word))),
@@ -50,22 +53,22 @@ impl Item {
     }
 }
 
-/// What stands in a payer's list.
+/// An entry in a payer's list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entry {
-    /// One piece of work.
-    Item(Item),
-    /// The payer's items in the wheel's bucket of this second (unix).
+pub(super) enum QueueEntry {
+    /// A single call.
+    Call(ScheduledCall),
+    /// All of the payer's calls in the timer wheel's bucket for this Unix second.
     Second(u64),
 }
 
-/// Kind of [`Entry::Second`].
+/// The kind byte of [`QueueEntry::Second`].
 const SECOND_KIND: u64 = 3;
 
-impl Entry {
+impl QueueEntry {
     fn word(self) -> U256 {
         match self {
-            Self::Item(item) => item.word(),
+            Self::Call(item) => item.word(),
             Self::Second(time) => KIND.set_u64(U256::from(time), SECOND_KIND),
         }
     }
@@ -73,54 +76,54 @@ impl Entry {
     fn from_word(word: U256) -> Option<Self> {
         match KIND.get_u64(word) {
             SECOND_KIND => Some(Self::Second(ID.get(word).saturating_to())),
-            _ => Item::from_word(word).map(Self::Item),
+            _ => ScheduledCall::from_word(word).map(Self::Call),
         }
     }
 }
 
-/// Adds a piece of work at the end of a payer's list.
-pub(super) fn push(frame: &mut Frame<'_>, payer: Address, item: Item) -> Result<()> {
-    push_entry(frame, payer, Entry::Item(item))
+/// Appends a call to a payer's list.
+pub(super) fn push(frame: &mut Frame<'_>, payer: Address, item: ScheduledCall) -> Result<()> {
+    push_entry(frame, payer, QueueEntry::Call(item))
 }
 
-/// Adds what a payer has in a second at the end of its list.
+/// Appends an entry for the payer's calls in the bucket of `time`.
 pub(super) fn push_second(frame: &mut Frame<'_>, payer: Address, time: u64) -> Result<()> {
-    push_entry(frame, payer, Entry::Second(time))
+    push_entry(frame, payer, QueueEntry::Second(time))
 }
 
-/// A payer without work joins the ring.
-fn push_entry(frame: &mut Frame<'_>, payer: Address, entry: Entry) -> Result<()> {
+/// Appends an entry, and adds the payer to the ring if its list was empty.
+fn push_entry(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry) -> Result<()> {
     let slot = frame.mapping_of_account(PAYERS, payer)?;
     let items = frame.load(THINGS_ADDRESS, slot)?;
-    let place = TAIL.get(items);
+    let index = TAIL.get(items);
     let list = frame.mapping_of_account(PAYER_ITEMS, payer)?;
-    let at = frame.mapping_of(list, place)?;
+    let at = frame.mapping_of(list, index)?;
     frame.store(THINGS_ADDRESS, at, entry.word())?;
-    frame.store(THINGS_ADDRESS, slot, TAIL.set(items, place.saturating_add(U256::ONE)))?;
-    if HEAD.get(items) == place {
-        join(frame, payer)?;
+    frame.store(THINGS_ADDRESS, slot, TAIL.set(items, index.saturating_add(U256::ONE)))?;
+    if HEAD.get(items) == index {
+        push_payer(frame, payer)?;
     }
     Ok(())
 }
 
-/// The payer whose turn it is, and the first of its list.
-pub(super) fn front(frame: &mut Frame<'_>) -> Result<Option<(Address, Entry)>> {
+/// Returns the next payer to serve and the first entry of its list.
+pub(super) fn front(frame: &mut Frame<'_>) -> Result<Option<(Address, QueueEntry)>> {
     let ring = frame.load(THINGS_ADDRESS, RING)?;
     if HEAD.get(ring) == TAIL.get(ring) {
         return Ok(None);
     }
-    let at = frame.mapping_of(RING_PLACES, HEAD.get(ring))?;
+    let at = frame.mapping_of(RING_PAYERS, HEAD.get(ring))?;
     let payer = Address::from_word(B256::from(frame.load(THINGS_ADDRESS, at)?));
     let slot = frame.mapping_of_account(PAYERS, payer)?;
     let items = frame.load(THINGS_ADDRESS, slot)?;
     let list = frame.mapping_of_account(PAYER_ITEMS, payer)?;
     let at = frame.mapping_of(list, HEAD.get(items))?;
-    Ok(Entry::from_word(frame.load(THINGS_ADDRESS, at)?).map(|entry| (payer, entry)))
+    Ok(QueueEntry::from_word(frame.load(THINGS_ADDRESS, at)?).map(|entry| (payer, entry)))
 }
 
-/// Takes the front's entry; its payer goes to the end of the ring if it has more.
+/// Removes the front entry. Its payer moves to the end of the ring if it has more entries.
 pub(super) fn pop(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
-    leave(frame)?;
+    pop_payer(frame)?;
     let slot = frame.mapping_of_account(PAYERS, payer)?;
     let items = frame.load(THINGS_ADDRESS, slot)?;
     let list = frame.mapping_of_account(PAYER_ITEMS, payer)?;
@@ -129,27 +132,27 @@ pub(super) fn pop(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
     let head = HEAD.get(items).saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, slot, HEAD.set(items, head))?;
     if head < TAIL.get(items) {
-        join(frame, payer)?;
+        push_payer(frame, payer)?;
     }
     Ok(())
 }
 
-/// Lets the front's payer wait for its next turn.
+/// Moves the front payer to the end of the ring without removing its entry.
 pub(super) fn rotate(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
-    leave(frame)?;
-    join(frame, payer)
+    pop_payer(frame)?;
+    push_payer(frame, payer)
 }
 
-fn leave(frame: &mut Frame<'_>) -> Result<()> {
+fn pop_payer(frame: &mut Frame<'_>) -> Result<()> {
     let ring = frame.load(THINGS_ADDRESS, RING)?;
-    let at = frame.mapping_of(RING_PLACES, HEAD.get(ring))?;
+    let at = frame.mapping_of(RING_PAYERS, HEAD.get(ring))?;
     frame.store(THINGS_ADDRESS, at, U256::ZERO)?;
     frame.store(THINGS_ADDRESS, RING, HEAD.set(ring, HEAD.get(ring).saturating_add(U256::ONE)))
 }
 
-fn join(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
+fn push_payer(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
     let ring = frame.load(THINGS_ADDRESS, RING)?;
-    let at = frame.mapping_of(RING_PLACES, TAIL.get(ring))?;
+    let at = frame.mapping_of(RING_PAYERS, TAIL.get(ring))?;
     frame.store(THINGS_ADDRESS, at, address_word(payer))?;
     frame.store(THINGS_ADDRESS, RING, TAIL.set(ring, TAIL.get(ring).saturating_add(U256::ONE)))
 }

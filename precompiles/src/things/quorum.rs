@@ -1,22 +1,24 @@
-//! When more than two thirds of a thing's gateways have brought the same message.
+//! Determines when more than two thirds of a thing's gateways have attested the same message.
 //!
-//! Unsigned messages have no numbers, and a door says "open" many times. But all gateways hear them in the same order. So the chain
-//! keeps a log of messages for each thing, and a cursor into it for each gateway. A gateway's vote is for the first entry with that
-//! payload after its cursor, or makes a new one. Honest gateways thus take the same path, whatever a liar puts between.
+//! Unsigned messages have no sequence numbers, and a device can send the same payload many times. However, all gateways
+//! receive the messages in the same order. The chain therefore keeps a log of messages for each thing, and a cursor
+//! into the log for each gateway. A gateway votes for the first entry with its payload after its cursor, or appends a
+//! new entry. Honest gateways thus vote for the same entries, whatever a faulty gateway inserts between them.
 //!
 //! ```text
 //! Log at keccak256(hash of the gateways . keccak256(generation . (thing + 10))):
-//!   +0  36 bits each: entries so far, the newest that counted, the newest that is attested, the floor, the next floor;
-//!       38 bits each: when that one was attested, and since when the next floor waits (unix seconds)
+//!   +0  36 bits each: length, newest accepted entry, newest attested entry, floor, next floor;
+//!       38 bits each: time of that attestation, time at which the next floor was set (Unix seconds)
 //!   +1  mapping(uint64 bit of a gateway => uint256 cursor)
 //!   +2  mapping(bytes32 message => Entries)
-//! Entries of one payload, in the order of the log:
-//!   +0      bits 0-63 voters and 64-103 position of the newest; 104-143 index of the oldest, 144-183 of the newest;
-//!           184-223 when the newest was attested
-//!   +1 + i  voters, position and time of the older one with index i
+//! Entries of one payload, in log order:
+//!   +0      the newest entry: bits 0-63 voters, 64-103 position, 184-223 time of attestation;
+//!           bits 104-143 index of the oldest entry, 144-183 index of the newest entry
+//!   +1 + i  the voters, position and time of the older entry with index i
 //! ```
-//! An entry is attested when it has more votes than there may be liars. One to two minutes later the floor passes it: nobody votes for
-//! it, or for one before it, any more. Liars alone cannot move the floor.
+//!
+//! An entry is *attested* once it has more votes than there can be faulty gateways. One to two minutes later the floor
+//! rises to it, and it and all earlier entries stop receiving votes. Faulty gateways alone cannot raise the floor.
 use super::Result;
 use crate::{
     Frame,
@@ -26,7 +28,7 @@ use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::{REQUEST_GATEWAYS_MAX, SAME_MESSAGE_SECONDS, THINGS_ADDRESS};
 
 const LENGTH: Field = Field::new(0, 36);
-const COUNTED: Field = Field::new(36, 36);
+const ACCEPTED: Field = Field::new(36, 36);
 const ATTESTED: Field = Field::new(72, 36);
 const FLOOR: Field = Field::new(108, 36);
 const NEXT_FLOOR: Field = Field::new(144, 36);
@@ -37,59 +39,62 @@ const POSITION: Field = Field::new(64, 40);
 const OLDEST: Field = Field::new(104, 40);
 const NEWEST: Field = Field::new(144, 40);
 const TIME: Field = Field::new(184, 40);
-/// Entries below the floor that a new one frees: more than it adds.
+/// The maximum number of entries below the floor that a new entry deletes. It is greater than one, so that the log
+/// shrinks.
 const FREED_MAX: usize = 2;
 
-const _: () = assert!(REQUEST_GATEWAYS_MAX <= 64, "a bit for each gateway");
+const _: () = assert!(REQUEST_GATEWAYS_MAX <= 64, "each gateway needs a bit in a u64");
 
-/// The caller, as one of a thing's gateways.
+/// The caller in its role as one of a thing's gateways.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Voter {
-    /// Hash of all of them: votes of another list count for nothing.
+    /// The hash of the gateway list. Votes that were cast under another list are ignored.
     pub(super) list: B256,
-    /// Its place in the list.
+    /// The bit for the caller's index in the list.
     pub(super) bit: u64,
-    /// More than two thirds of the list.
+    /// The number of votes that exceeds two thirds of the list.
     pub(super) quorum: u32,
-    /// The rest of the list.
-    liars_max: u32,
+    /// The number of faulty gateways that can be tolerated, which is the list's length minus the quorum.
+    faulty_max: u32,
 }
 
-/// A message that counts.
+/// The timing of an accepted message.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Counted {
-    /// Unix milliseconds.
+pub(super) struct Accepted {
+    /// The message's time in Unix milliseconds.
     pub(super) time_ms: u64,
-    /// A later message of its thing has counted already.
+    /// Whether a later message of the same thing has already been accepted.
     pub(super) is_late: bool,
 }
 
-impl Counted {
+impl Accepted {
     pub(super) fn at(time_ms: u64) -> Self {
         Self { time_ms, is_late: false }
     }
 }
 
 impl Voter {
-    /// `None`: the caller is none of these.
+    /// Returns the caller as a voter, or `None` if it is not in `gateways`.
     pub(super) fn among(frame: &mut Frame<'_>, gateways: &[Address]) -> Result<Option<Self>> {
-        let place = gateways.iter().zip(0u32..).find(|(gateway, _)| **gateway == frame.call().caller);
-        let Some(bit) = place.and_then(|(_, place)| 1u64.checked_shl(place)) else { return Ok(None) };
+        let index = gateways.iter().zip(0u32..).find(|(gateway, _)| **gateway == frame.call().caller);
+        let Some(bit) = index.and_then(|(_, index)| 1u64.checked_shl(index)) else { return Ok(None) };
         let bytes: Vec<u8> = gateways.iter().flat_map(|gateway| gateway.into_array()).collect();
         let quorum = more_than_two_thirds(gateways.len());
-        let liars_max = u32::try_from(gateways.len()).unwrap_or_default().saturating_sub(quorum);
-        Ok(Some(Self { list: frame.keccak(&bytes)?, bit, quorum, liars_max }))
+        let faulty_max = u32::try_from(gateways.len()).unwrap_or_default().saturating_sub(quorum);
+        Ok(Some(Self { list: frame.keccak(&bytes)?, bit, quorum, faulty_max }))
     }
 }
 
-fn more_than_two_thirds(of: usize) -> u32 {
-    let most = of.saturating_mul(2).checked_div(3).unwrap_or_default();
-    u32::try_from(most.saturating_add(1)).unwrap_or(u32::MAX)
+fn more_than_two_thirds(count: usize) -> u32 {
+    let two_thirds = count.saturating_mul(2).checked_div(3).unwrap_or_default();
+    u32::try_from(two_thirds.saturating_add(1)).unwrap_or(u32::MAX)
 }
 
-/// Takes a vote. A message that counts by it has the time of the block, which no gateway chooses. A late one is dated just before it was
-/// attested: no later message can have counted by then.
-pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U256) -> Result<Option<Counted>> {
+/// Records a vote, and returns the message's timing if this vote completes the quorum.
+///
+/// The message gets the block time, which no gateway can choose. A late message is dated just before its attestation,
+/// because no later message can have been accepted by then.
+pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U256) -> Result<Option<Accepted>> {
     let now = frame.call().block_timestamp;
     let slot = frame.mapping(votes, voter.list)?;
     let mut log = raise_floor(frame.load(THINGS_ADDRESS, slot)?, now);
@@ -102,11 +107,11 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
         None => {
             let position = LENGTH.get_u64(log).saturating_add(1);
             log = LENGTH.set_u64(log, position);
-            (entries, POSITION.set_u64(make_room(frame, entries, floor)?, position))
+            (entries, POSITION.set_u64(archive_newest(frame, entries, floor)?, position))
         }
     };
     let (position, voters) = (POSITION.get_u64(entry), VOTERS.get_u64(entry) | voter.bit);
-    if VOTERS.get_u64(entry).count_ones() == voter.liars_max {
+    if VOTERS.get_u64(entry).count_ones() == voter.faulty_max {
         entry = TIME.set_u64(entry, now);
         if position > ATTESTED.get_u64(log) {
             log = ATTESTED_AT.set_u64(ATTESTED.set_u64(log, position), now);
@@ -114,16 +119,16 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
     }
     frame.store(THINGS_ADDRESS, entry_slot, VOTERS.set_u64(entry, voters))?;
     frame.store(THINGS_ADDRESS, cursor_slot, U256::from(position))?;
-    let counted = if voters.count_ones() != voter.quorum {
+    let accepted = if voters.count_ones() != voter.quorum {
         None
-    } else if position < COUNTED.get_u64(log) {
-        Some(Counted { time_ms: TIME.get_u64(entry).saturating_mul(1_000).saturating_sub(1), is_late: true })
+    } else if position < ACCEPTED.get_u64(log) {
+        Some(Accepted { time_ms: TIME.get_u64(entry).saturating_mul(1_000).saturating_sub(1), is_late: true })
     } else {
-        log = COUNTED.set_u64(log, position);
-        Some(Counted::at(now.saturating_mul(1_000)))
+        log = ACCEPTED.set_u64(log, position);
+        Some(Accepted::at(now.saturating_mul(1_000)))
     };
     frame.store(THINGS_ADDRESS, slot, log)?;
-    Ok(counted)
+    Ok(accepted)
 }
 
 fn raise_floor(log: U256, now: u64) -> U256 {
@@ -140,7 +145,7 @@ fn older(entries: U256, index: u64) -> U256 {
     offset(entries, index.saturating_add(1))
 }
 
-/// Slot and content of a payload's first entry after a position, by bisection.
+/// Returns the slot and content of a payload's first entry after `cursor`, using binary search.
 fn first_after(frame: &mut Frame<'_>, entries: U256, cursor: u64) -> Result<Option<(U256, U256)>> {
     let newest = frame.load(THINGS_ADDRESS, entries)?;
     if POSITION.get_u64(newest) <= cursor {
@@ -158,8 +163,9 @@ fn first_after(frame: &mut Frame<'_>, entries: U256, cursor: u64) -> Result<Opti
     Ok(Some(found))
 }
 
-/// Moves a payload's newest entry among the older ones, and frees some of those. Answers with an empty newest one.
-fn make_room(frame: &mut Frame<'_>, entries: U256, floor: u64) -> Result<U256> {
+/// Moves a payload's newest entry to the older entries and deletes some that are below the floor. Returns an empty
+/// newest entry.
+fn archive_newest(frame: &mut Frame<'_>, entries: U256, floor: u64) -> Result<U256> {
     let newest = frame.load(THINGS_ADDRESS, entries)?;
     let (mut low, mut high) = (OLDEST.get_u64(newest), NEWEST.get_u64(newest));
     for index in (low..high).take(FREED_MAX) {

@@ -1,13 +1,16 @@
-//! Quotas, where gas has no price: so much gas a period for the callbacks and actions of each payer. What exceeds it
-//! waits for the next period, behind the others' work.
+//! Gas quotas for chains with free gas.
 //!
-//! `keccak256(payer . 16)`: bits 0-63 the period (unix seconds divided by its length), 64-127 gas used in it.
+//! Each payer's callbacks and actions may use a fixed amount of gas per period. Calls that exceed it wait for the next
+//! period, behind the calls of other payers. `keccak256(payer . 16)` holds the period number in bits 0-63, and the gas
+//! used in that period in bits 64-127.
 //!
-//! Where accounts need permissions, the requester or owner needs the one for it, or the account whose transaction
-//! makes the request or sets the trigger. What runs in the tail of a block was permitted when it was asked for.
-use super::{IThings, QUOTAS, Result, custom};
+//! On a chain with permissions, creating a request or trigger needs the quota permission. Either the contract or the
+//! sender of the transaction must have it. Scheduled calls need none, because they were authorized when they were
+//! created.
+use super::{QUOTAS, Result};
 use crate::{
     Frame,
+    error::not_authorized,
     governance::{self, Parameter},
     slots::Field,
 };
@@ -24,7 +27,7 @@ fn has_prices(frame: &Frame<'_>) -> bool {
     !frame.call().chain.has_free_gas()
 }
 
-/// Whether an account may have work done for it at no price.
+/// Checks that a payer may schedule calls for free.
 pub(super) fn check_permission(frame: &mut Frame<'_>, payer: Address) -> Result<()> {
     if has_prices(frame) || frame.call().chain.permissions == PermissionRule::Off {
         return Ok(());
@@ -38,19 +41,19 @@ pub(super) fn check_permission(frame: &mut Frame<'_>, payer: Address) -> Result<
             return Ok(());
         }
     }
-    Err(custom(&IThings::NotAuthorized { caller: payer }))
+    Err(not_authorized(payer))
 }
 
 fn period(frame: &Frame<'_>) -> u64 {
     frame.call().block_timestamp.checked_div(QUOTA_PERIOD_SECONDS).unwrap_or_default()
 }
 
-/// When all quotas begin anew, unix seconds.
+/// Returns the start of the next period in Unix seconds.
 pub(super) fn next_period(frame: &Frame<'_>) -> u64 {
     period(frame).saturating_add(1).saturating_mul(QUOTA_PERIOD_SECONDS)
 }
 
-/// Slot of a payer's quota, and gas used in this period.
+/// Returns the slot of a payer's quota and the gas used in the current period.
 fn used(frame: &mut Frame<'_>, payer: Address) -> Result<(U256, u64)> {
     let slot = frame.mapping_of_account(QUOTAS, payer)?;
     let word = frame.load(THINGS_ADDRESS, slot)?;
@@ -63,7 +66,7 @@ fn set_used(frame: &mut Frame<'_>, slot: U256, gas: u64) -> Result<()> {
     frame.store(THINGS_ADDRESS, slot, USED.set_u64(word, gas))
 }
 
-/// Whether a payer's quota has room for so much gas.
+/// Returns whether the payer's remaining quota covers `gas`.
 pub(super) fn allows(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<bool> {
     if has_prices(frame) {
         return Ok(true);
@@ -73,7 +76,7 @@ pub(super) fn allows(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<
     Ok(used.saturating_add(gas) <= governance::value_at(frame, Parameter::QuotaGas, number)?)
 }
 
-/// Takes gas from a payer's quota, which has room for it.
+/// Deducts gas from a payer's quota. The caller must have checked [`allows`].
 pub(super) fn take(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<()> {
     if has_prices(frame) {
         return Ok(());
@@ -82,7 +85,7 @@ pub(super) fn take(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<()
     set_used(frame, slot, used.saturating_add(gas))
 }
 
-/// Gives back what was taken in this block and not used.
+/// Refunds gas that was deducted in this block but not used.
 pub(super) fn give_back(frame: &mut Frame<'_>, payer: Address, gas: u64) -> Result<()> {
     if has_prices(frame) {
         return Ok(());

@@ -1,19 +1,19 @@
-//! Checks of what things and gateways signed.
+//! Verifies the signatures of devices and gateways.
 use super::{IThings, Result, custom};
 use crate::{
     Frame,
-    work::{GasMeter, holds},
+    meter::{GasMeter, verified},
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolStruct;
+use pervade_attestation::{KeyType, PublicKey};
 use pervade_chainspec::params::SIGNATURE_BYTES_MAX;
 use pervade_contracts::digest;
-use pervade_evidence::{KeyType, PublicKey};
 
-/// Hashing a struct of at most eight words and the domain.
+/// The gas for hashing the domain and a struct of at most eight words.
 const DIGEST_GAS: u64 = 600;
 
-/// What is signed, charged.
+/// Charges for and returns the EIP-712 digest of a struct.
 pub(super) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
     frame.charge(DIGEST_GAS)?;
     Ok(digest(signed, frame.call().chain_id))
@@ -23,24 +23,25 @@ pub(super) fn key_type(stated: IThings::KeyType) -> Result<KeyType> {
     KeyType::from_index(stated as u8).ok_or_else(|| custom(&IThings::InvalidProof {}))
 }
 
-/// A key as it was registered.
+/// Parses a registered public key. Returns `None` if it is invalid.
 pub(super) fn parse_key(frame: &mut Frame<'_>, key_type: KeyType, bytes: &[u8]) -> Result<Option<PublicKey>> {
     frame.charge(crate::prices::SECP256K1_GAS)?;
-    holds(PublicKey::from_raw(key_type, bytes))
+    verified(PublicKey::from_raw(key_type, bytes))
 }
 
-/// Whether a key signed a digest: a bare signature, or a COSE_Sign1 whose payload is the digest.
+/// Returns whether a key signed a digest, either directly or as the payload of a COSE_Sign1.
 pub(super) fn signed_by(frame: &mut Frame<'_>, key: &PublicKey, digest: B256, signature: &[u8]) -> Result<bool> {
     if signature.len() > SIGNATURE_BYTES_MAX {
         return Ok(false);
     }
-    Ok(holds(key.verify_device(&digest.0, signature, &mut GasMeter(frame)))?.is_some())
+    Ok(verified(key.verify_device(&digest.0, signature, &mut GasMeter(frame)))?.is_some())
 }
 
-/// The account that signed a digest (65 bytes: r, s, v of 0, 1, 27 or 28; EIP-2's lower s).
+/// Recovers the account that signed a digest. The signature is r, s and v, with a low s (EIP-2) and a v of 0, 1, 27 or
+/// 28.
 pub(super) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> Result<Option<Address>> {
     frame.charge(crate::prices::SECP256K1_GAS)?;
-    // The library takes more values of v, and another version of it may take others.
+    // The library accepts other values of v too, and these could change between versions.
     if !matches!(signature.last(), Some(0 | 1 | 27 | 28)) {
         return Ok(None);
     }

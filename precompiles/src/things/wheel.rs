@@ -1,17 +1,19 @@
-//! What is due at a time: a bucket a second, and above them a tree of bitmaps that finds the first bucket without a scan.
+//! A timer wheel with one bucket per second, and a tree of bitmaps that finds the earliest bucket without a scan.
 //!
 //! ```text
-//! level 4   one word: bit i set if anything is due in [i * 2^32, (i + 1) * 2^32)
+//! level 4   one word: bit i is set if anything is due in [i * 2^32, (i + 1) * 2^32)
 //! level 3   word t >> 32, bit (t >> 24) & 255
 //!  ...
-//! level 0   word t >> 8, bit t & 255: the bucket of second t has payers
+//! level 0   word t >> 8, bit t & 255: the bucket of second t is not empty
 //! ```
-//! Word w of level l is at `keccak256((l << 64 | w) . 8)`. The bucket of second t, at `keccak256(t . 9)`, lists payers, and the
-//! items of payer p in it are a list at `keccak256(p . keccak256(t . 17))`. A list has bits 0-63 taken, 64-127 put; its element
-//! i is at `keccak256(list slot) + i`. Times end at 2^40 s, in the year 36,812.
 //!
-//! A bucket names each payer once, however much of it is due: who has most of a second holds nobody up.
-use super::{BUCKETS, Result, SECONDS, WHEEL, queue::Item};
+//! Word w of level l is stored at `keccak256((l << 64 | w) . 8)`. The bucket of second t is a list of payers at
+//! `keccak256(t . 9)`, and the calls of payer p in it are a list at `keccak256(p . keccak256(t . 17))`. A list's slot
+//! holds its head (bits 0-63) and tail (64-127), and element i is at `keccak256(list slot) + i`. Times are limited to
+//! 2^40 seconds, the year 36812.
+//!
+//! A bucket lists each payer only once, so a payer with many calls in one second does not delay the others.
+use super::{BUCKETS, Result, SECONDS, WHEEL, queue::ScheduledCall};
 use crate::{
     Frame,
     slots::{Field, address_word, offset},
@@ -20,10 +22,10 @@ use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 
 const LEVELS: u64 = 5;
-/// The last second that can be named.
+/// The latest time that can be scheduled, in Unix seconds.
 pub(super) const TIME_MAX: u64 = (1 << (LEVELS * 8)) - 1;
-const TAKEN: Field = Field::new(0, 64);
-const PUT: Field = Field::new(64, 64);
+const HEAD: Field = Field::new(0, 64);
+const TAIL: Field = Field::new(64, 64);
 
 fn word_slot(frame: &mut Frame<'_>, level: u64, time: u64) -> Result<U256> {
     let word = time.checked_shr(u32::try_from(level.saturating_add(1).saturating_mul(8)).unwrap_or(64));
@@ -32,8 +34,8 @@ fn word_slot(frame: &mut Frame<'_>, level: u64, time: u64) -> Result<U256> {
 }
 
 fn bit(level: u64, time: u64) -> U256 {
-    let place = time.wrapping_shr(u32::try_from(level.saturating_mul(8)).unwrap_or_default()) & 0xff;
-    U256::ONE.wrapping_shl(usize::try_from(place).unwrap_or_default())
+    let index = time.wrapping_shr(u32::try_from(level.saturating_mul(8)).unwrap_or_default()) & 0xff;
+    U256::ONE.wrapping_shl(usize::try_from(index).unwrap_or_default())
 }
 
 fn bucket_slot(frame: &mut Frame<'_>, time: u64) -> Result<U256> {
@@ -45,37 +47,37 @@ fn items_slot(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<U256> 
     frame.mapping_of_account(of_second, payer)
 }
 
-/// Adds to a list; answers whether it was empty.
+/// Appends a value to a list, and returns whether the list was empty.
 fn append(frame: &mut Frame<'_>, slot: U256, value: U256) -> Result<bool> {
     let list = frame.load(THINGS_ADDRESS, slot)?;
-    let place = PUT.get_u64(list);
+    let index = TAIL.get_u64(list);
     let first = frame.elements(slot)?;
-    frame.store(THINGS_ADDRESS, offset(first, place), value)?;
-    frame.store(THINGS_ADDRESS, slot, PUT.set_u64(list, place.saturating_add(1)))?;
+    frame.store(THINGS_ADDRESS, offset(first, index), value)?;
+    frame.store(THINGS_ADDRESS, slot, TAIL.set_u64(list, index.saturating_add(1)))?;
     Ok(list.is_zero())
 }
 
-/// The oldest of a list; zero if it is empty.
+/// Returns the oldest element of a list, or zero if it is empty.
 fn oldest(frame: &mut Frame<'_>, slot: U256) -> Result<U256> {
     let list = frame.load(THINGS_ADDRESS, slot)?;
     let first = frame.elements(slot)?;
-    frame.load(THINGS_ADDRESS, offset(first, TAKEN.get_u64(list)))
+    frame.load(THINGS_ADDRESS, offset(first, HEAD.get_u64(list)))
 }
 
-/// Takes the oldest off a list that is not empty; answers whether others are left.
+/// Removes the oldest element of a non-empty list, and returns whether any elements remain.
 fn remove(frame: &mut Frame<'_>, slot: U256) -> Result<bool> {
     let list = frame.load(THINGS_ADDRESS, slot)?;
-    let place = TAKEN.get_u64(list);
+    let index = HEAD.get_u64(list);
     let first = frame.elements(slot)?;
-    frame.store(THINGS_ADDRESS, offset(first, place), U256::ZERO)?;
-    let taken = place.saturating_add(1);
-    let others = taken < PUT.get_u64(list);
-    frame.store(THINGS_ADDRESS, slot, if others { TAKEN.set_u64(list, taken) } else { U256::ZERO })?;
+    frame.store(THINGS_ADDRESS, offset(first, index), U256::ZERO)?;
+    let taken = index.saturating_add(1);
+    let others = taken < TAIL.get_u64(list);
+    frame.store(THINGS_ADDRESS, slot, if others { HEAD.set_u64(list, taken) } else { U256::ZERO })?;
     Ok(others)
 }
 
-/// Puts an item of a payer into the bucket of a second, at most [`TIME_MAX`].
-pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: Item) -> Result<()> {
+/// Schedules a payer's call for `time`, which is capped at [`TIME_MAX`].
+pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: ScheduledCall) -> Result<()> {
     let time = time.min(TIME_MAX);
     let items = items_slot(frame, time, payer)?;
     if !append(frame, items, item.word())? {
@@ -95,7 +97,7 @@ pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: Item) 
     Ok(())
 }
 
-/// The first second with payers.
+/// Returns the earliest second whose bucket is not empty.
 pub(super) fn first(frame: &mut Frame<'_>) -> Result<Option<u64>> {
     let mut time = 0u64;
     for level in (0..LEVELS).rev() {
@@ -104,13 +106,13 @@ pub(super) fn first(frame: &mut Frame<'_>) -> Result<Option<u64>> {
         if word.is_zero() {
             return Ok(None);
         }
-        let place = u64::try_from(word.trailing_zeros()).unwrap_or_default();
-        time |= place.wrapping_shl(u32::try_from(level.saturating_mul(8)).unwrap_or_default());
+        let index = u64::try_from(word.trailing_zeros()).unwrap_or_default();
+        time |= index.wrapping_shl(u32::try_from(level.saturating_mul(8)).unwrap_or_default());
     }
     Ok(Some(time))
 }
 
-/// Takes the first payer off a second's bucket, which has one. The payer's items stay.
+/// Removes and returns the first payer of a non-empty bucket. The payer's calls stay in their list.
 pub(super) fn take(frame: &mut Frame<'_>, time: u64) -> Result<Address> {
     let bucket = bucket_slot(frame, time)?;
     let payer = Address::from_word(B256::from(oldest(frame, bucket)?));
@@ -128,13 +130,13 @@ pub(super) fn take(frame: &mut Frame<'_>, time: u64) -> Result<Address> {
     Ok(payer)
 }
 
-/// The oldest item of a payer in a second.
-pub(super) fn item(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<Option<Item>> {
+/// Returns a payer's oldest call in a second.
+pub(super) fn item(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<Option<ScheduledCall>> {
     let items = items_slot(frame, time, payer)?;
-    Ok(Item::from_word(oldest(frame, items)?))
+    Ok(ScheduledCall::from_word(oldest(frame, items)?))
 }
 
-/// Takes the oldest item of a payer in a second, which has one; answers whether others are left.
+/// Removes a payer's oldest call in a second, which must exist, and returns whether any calls remain.
 pub(super) fn drop_item(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<bool> {
     let items = items_slot(frame, time, payer)?;
     remove(frame, items)

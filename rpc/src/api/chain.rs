@@ -1,4 +1,4 @@
-//! [`Api`]: what all methods share.
+//! The state that all method handlers share.
 use crate::{
     RpcConfig, RpcContext, RpcError, RpcLimits,
     block_id::{BlockId, BlockNumber},
@@ -17,23 +17,23 @@ use serde::Serialize;
 use serde_json::{Value, value::RawValue};
 use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Instant};
 
-/// An answer, already written.
+/// A serialized JSON result.
 pub(crate) type Json = Box<RawValue>;
 
-/// Writes an answer.
+/// Serializes a result.
 pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> Result<Json, RpcError> {
     Ok(serde_json::value::to_raw_value(value)?)
 }
 
-/// Writes bytes, which can be megabytes, without a look for what must be escaped.
+/// Serializes bytes as a hex string. This skips the scan for characters to escape, which matters for megabytes of data.
 pub(crate) fn json_bytes(bytes: &[u8]) -> Result<Json, RpcError> {
     let mut text = String::with_capacity(2 * bytes.len() + 4);
-    // A string takes all that is written.
+    // Writing to a `String` cannot fail.
     let _ = write!(text, "\"0x{}\"", hex::display(bytes));
     Ok(RawValue::from_string(text)?)
 }
 
-/// The chain and the bounds, as handlers see them.
+/// The chain and the limits, as seen by method handlers.
 pub(crate) struct Api {
     pub(crate) context: RpcContext,
     pub(crate) limits: RpcLimits,
@@ -45,26 +45,27 @@ pub(crate) struct Api {
     pub(crate) describe: Describe,
 }
 
-/// The lowest tips of the latest blocks, by their numbers. Blocks do not change: each is looked through once, as it may have a hundred
-/// thousand transactions, and wallets ask all the time.
+/// A cache of the lowest tips in recent blocks, by block number. Wallets request fee suggestions constantly and a block
+/// can have 100,000 transactions, so each block is scanned only once.
 #[derive(Debug, Default)]
 pub(crate) struct RecentTips(pub(crate) Mutex<BTreeMap<u64, Vec<u128>>>);
 
-/// Builds the OpenRPC document.
+/// A function that builds the OpenRPC document.
 type Describe = fn() -> Result<Value, String>;
 
-/// What is served, by transport.
+/// The enabled namespaces of each transport.
 pub(crate) struct Namespaces {
     pub(crate) http: Vec<String>,
     pub(crate) ws: Vec<String>,
 }
 
 impl Api {
-    /// For the servers and for tests. Heavy work runs on the blocking threads of the present runtime, which also removes idle filters.
+    /// Creates the shared state. The current Tokio runtime runs the heavy calls on its blocking threads and removes
+    /// idle filters.
     pub(crate) fn new(context: RpcContext, config: &RpcConfig, describe: Describe) -> Self {
         let limits = config.limits.clone();
         let clients = Clients::new(&limits);
-        let heavy = Heavy::new(clients.turns().clone());
+        let heavy = Heavy::new(clients.heavy_queue().clone());
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
         Self { context, limits, clients, heavy, filters, tips, namespaces, describe }
@@ -82,7 +83,7 @@ impl Api {
         &self.context.pool
     }
 
-    /// Number of the block, if it exists.
+    /// Resolves a block ID to a number, or returns `None` if the block does not exist.
     pub(crate) fn number(&self, id: BlockId) -> Result<Option<u64>, RpcError> {
         Ok(match id {
             BlockId::Number(BlockNumber::Latest | BlockNumber::Pending) => Some(self.storage().head().number()),
@@ -94,7 +95,7 @@ impl Api {
         })
     }
 
-    /// The block, if it exists.
+    /// Returns a block, or `None` if it does not exist.
     pub(crate) fn block(&self, id: BlockId) -> Result<Option<Arc<RecoveredBlock>>, RpcError> {
         if id.is_head() {
             return Ok(Some(self.storage().head()));
@@ -105,10 +106,10 @@ impl Api {
         }
     }
 
-    /// The state after a block.
+    /// Returns the state after a block.
     ///
     /// # Errors
-    /// The block does not exist, or its state is pruned.
+    /// Returns an error if the block does not exist or its state has been pruned.
     pub(crate) fn view(&self, id: BlockId) -> Result<StateView, RpcError> {
         if id.is_head() {
             return Ok(self.storage().latest_view());
@@ -117,30 +118,30 @@ impl Api {
         Ok(self.storage().view_at(number)?)
     }
 
-    /// The header of a block and the state after it.
+    /// Returns a block's header and the state after it.
     ///
     /// # Errors
-    /// As [`Self::view`].
+    /// Returns the same errors as [`Self::view`].
     pub(crate) fn header_and_view(&self, id: BlockId) -> Result<(Header, StateView), RpcError> {
         let view = self.view(id)?;
-        // By the view's number: another block may have become the head in between.
+        // Use the view's block number, because the head may have advanced in the meantime.
         let header = self.storage().header(view.number())?.ok_or_else(|| not_found(id))?;
         Ok((header, view))
     }
 
-    /// Fork rules of an existing block.
+    /// Returns the fork rules of an existing block.
     pub(crate) fn forks(&self, header: &Header) -> Result<BlockForks<'_>, RpcError> {
         let merged = header.difficulty.is_zero() && self.merged_after(header.number.saturating_sub(1))?;
         Ok(self.spec().forks_at(header.number, header.timestamp, merged))
     }
 
-    /// Fork rules of the block after `header`, were it made at the same second.
+    /// Returns the fork rules of the block after `header`, assuming that it has the same timestamp.
     pub(crate) fn next_forks(&self, header: &Header) -> Result<BlockForks<'_>, RpcError> {
         let merged = self.merged_after(header.number)?;
         Ok(self.spec().forks_at(header.number.saturating_add(1), header.timestamp, merged))
     }
 
-    /// Whether the blocks after `number` are proof-of-stake ones.
+    /// Returns whether the blocks after `number` are post-merge blocks.
     fn merged_after(&self, number: u64) -> Result<bool, RpcError> {
         let Some(terminal) = self.spec().terminal_total_difficulty() else { return Ok(false) };
         if terminal.is_zero() {
@@ -149,27 +150,27 @@ impl Api {
         Ok(self.storage().total_difficulty(number)?.unwrap_or(U256::ZERO) >= terminal)
     }
 
-    /// For a query that goes over the blocks from `first` on and comes to `number`: whether there is time for that block. The first
-    /// one is always read.
+    /// Checks whether a range query that started at block `first` has time left for block `number`. The first block is
+    /// always allowed.
     ///
     /// # Errors
-    /// [`RpcError::LogBlocks`] with the blocks that are done.
-    pub(crate) fn check_time(&self, begun: Instant, first: u64, number: u64) -> Result<(), RpcError> {
-        if number > first && begun.elapsed() > self.limits.call_time_max {
+    /// Returns [`RpcError::LogBlocks`] with the range that was completed in time.
+    pub(crate) fn check_time(&self, started: Instant, first: u64, number: u64) -> Result<(), RpcError> {
+        if number > first && started.elapsed() > self.limits.call_time_max {
             let (limit, last) = (number.saturating_sub(first), number.saturating_sub(1));
             return Err(RpcError::LogBlocks { limit, first, last });
         }
         Ok(())
     }
 
-    /// Price of a block's blob gas.
+    /// Returns a block's blob gas price, or `None` before Cancun.
     pub(crate) fn blob_gas_price(&self, header: &Header) -> Result<Option<u128>, RpcError> {
         let Some(excess) = header.excess_blob_gas else { return Ok(None) };
         Ok(self.forks(header)?.blob_params().map(|params| params.calc_blob_fee(excess)))
     }
 }
 
-/// How a method that needs a block says that there is none.
+/// Returns the error for a method whose required block does not exist.
 pub(crate) fn not_found(id: BlockId) -> RpcError {
     match id {
         BlockId::Number(_) => RpcError::HeaderNotFound,

@@ -1,4 +1,4 @@
-//! What every method is built from: the chain it reads, and its registration. Imports no method.
+//! The building blocks of all methods: shared state and registration. This module does not depend on any method.
 mod chain;
 mod registration;
 

@@ -1,4 +1,4 @@
-//! [`Module`]: how methods are registered, each with what a call of it costs.
+//! Registers methods, each with its cost class.
 use super::chain::{Api, Json};
 use crate::{RpcError, block_id::BlockId, clients::Caller, params::Arguments};
 use jsonrpsee::{
@@ -8,50 +8,50 @@ use jsonrpsee::{
 };
 use std::sync::Arc;
 
-/// A method: reads its arguments, answers.
+/// A method handler, which parses its arguments and returns a result.
 pub(crate) type Handler = fn(&Api, &Arguments<'_>) -> Result<Json, RpcError>;
 
-/// What a call takes of what its client shares with others.
+/// The cost class of a method, which determines the shared resources that a call uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cost {
-    /// Reads the head, memory or single records, and needs no turn.
+    /// Reads the head, memory or single records, and runs immediately.
     Light,
-    /// As light at the head, as heavy at an older block.
+    /// Behaves like [`Self::Light`] at the head and like [`Self::Heavy`] at older blocks.
     Past,
-    /// Waits for its client's turn, then computes on a thread of its own, within limits of time and gas.
+    /// Waits in the fair queue and then runs on a blocking thread, with time and gas limits.
     Heavy,
-    /// Waits for a block, and is one of the calls that do.
+    /// Waits for a block, and counts against the client's limit of waiting calls.
     Waits,
-    /// Sends messages until it is ended, and is one of the client's subscriptions.
+    /// Sends notifications until it is canceled, and counts against the client's subscription limit.
     Subscription,
 }
 
-/// A method as it is registered.
+/// A registered method.
 pub(crate) struct Method {
-    /// What clients call it.
+    /// The method's JSON-RPC name.
     pub(crate) name: &'static str,
-    /// It takes at most so many.
+    /// The maximum number of arguments.
     pub(crate) arguments_max: usize,
-    /// See [`Cost`].
+    /// The method's cost class.
     pub(crate) cost: Cost,
     install: Install,
 }
 
 type Install = Box<dyn FnOnce(&mut RpcModule<Api>) -> Result<(), RegisterMethodError> + Send>;
 
-/// Where methods are collected, before there is a chain that they answer for.
+/// A list of methods that is not yet bound to a chain.
 #[derive(Default)]
 pub(crate) struct Module {
     methods: Vec<Method>,
 }
 
 impl Module {
-    /// All methods, in the order in which they were registered.
+    /// Returns all methods in registration order.
     pub(crate) fn methods(&self) -> &[Method] {
         &self.methods
     }
 
-    /// The methods of a chain.
+    /// Binds the methods to a chain.
     pub(crate) fn serve(self, api: Arc<Api>) -> Result<RpcModule<Api>, RegisterMethodError> {
         let mut served = RpcModule::from_arc(api);
         self.methods.into_iter().try_for_each(|method| (method.install)(&mut served))?;
@@ -73,7 +73,7 @@ impl Module {
     }
 }
 
-/// A method that answers at once: reads of the head, of memory, of single records.
+/// Registers a method that runs immediately, because it only reads the head, memory or single records.
 pub(crate) fn light(
     module: &mut Module,
     name: &'static str,
@@ -82,13 +82,13 @@ pub(crate) fn light(
 ) -> Result<(), RegisterMethodError> {
     module.add(name, arguments_max, Cost::Light, move |served| {
         let method = served.register_method(name, move |params, api, extensions| {
-            handler(api, &Arguments::new(&params, arguments_max)?.by(Caller::of(extensions)))
+            handler(api, &Arguments::new(&params, arguments_max)?.by(Caller::from_extensions(extensions)))
         });
         method.map(|_| ())
     })
 }
 
-/// A method that runs on the bounded blocking threads.
+/// Registers a method that runs on the bounded pool of blocking threads.
 pub(crate) fn heavy(
     module: &mut Module,
     name: &'static str,
@@ -96,13 +96,13 @@ pub(crate) fn heavy(
     handler: Handler,
 ) -> Result<(), RegisterMethodError> {
     asynchronous(module, name, arguments_max, Cost::Heavy, move |params, api, extensions| async move {
-        let (pool, caller) = (api.heavy.clone(), Caller::of(&extensions));
+        let (pool, caller) = (api.heavy.clone(), Caller::from_extensions(&extensions));
         pool.run(caller.as_ref(), move || handler(&api, &Arguments::new(&params, arguments_max)?)).await
     })
 }
 
-/// A method that reads the state of the block named by argument `block_index`: the head's at once, an older one's on
-/// the bounded blocking threads.
+/// Registers a method that reads the state of the block in argument `block_index`. It runs immediately for the head,
+/// and on the blocking threads for older blocks.
 pub(crate) fn state(
     module: &mut Module,
     name: &'static str,
@@ -117,12 +117,12 @@ pub(crate) fn state(
                 return handler(&api, &arguments);
             }
         }
-        let (pool, caller) = (api.heavy.clone(), Caller::of(&extensions));
+        let (pool, caller) = (api.heavy.clone(), Caller::from_extensions(&extensions));
         pool.run(caller.as_ref(), move || handler(&api, &Arguments::new(&params, arguments_max)?)).await
     })
 }
 
-/// A method whose handler is a future: it waits for a thread, a disk, a block, or the network.
+/// Registers a method with an async handler, which can wait for a thread, the disk, a block or the network.
 pub(crate) fn asynchronous<F, A>(
     module: &mut Module,
     name: &'static str,
@@ -137,10 +137,10 @@ where
     module.add(name, arguments_max, cost, move |served| served.register_async_method(name, handler).map(|_| ()))
 }
 
-/// A subscription by its names: of the method that begins it, of its messages, of the method that ends it.
+/// Registers a subscription, given the names of its subscribe method, its notification and its unsubscribe method.
 pub(crate) fn subscription<F, A, R>(
     module: &mut Module,
-    [begin, message, end]: [&'static str; 3],
+    [subscribe, notification, unsubscribe]: [&'static str; 3],
     handler: F,
 ) -> Result<(), RegisterMethodError>
 where
@@ -148,9 +148,9 @@ where
     A: Future<Output = R> + Send + 'static,
     R: IntoSubscriptionCloseResponse + Send,
 {
-    module.add(begin, 2, Cost::Subscription, move |served| {
-        served.register_subscription(begin, message, end, handler).map(|_| ())
+    module.add(subscribe, 2, Cost::Subscription, move |served| {
+        served.register_subscription(subscribe, notification, unsubscribe, handler).map(|_| ())
     })?;
-    // It was registered with the one that begins.
-    module.add(end, 1, Cost::Subscription, |_| Ok(()))
+    // `register_subscription` has already installed the unsubscribe method.
+    module.add(unsubscribe, 1, Cost::Subscription, |_| Ok(()))
 }

@@ -1,5 +1,5 @@
-//! `pervade_getLogs`: as `eth_getLogs`, but the newest first, a page at a time, over the whole chain.
-use super::{BLOCKS_MAX, Place};
+//! `pervade_getLogs`, a paginated variant of `eth_getLogs` that searches the whole chain, newest first.
+use super::{BLOCKS_MAX, LogPageCursor};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::time::Instant;
 
-/// Logs in one answer.
+/// The maximum number of logs per page.
 const LOGS_MAX: u64 = 256;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getLogs", 1, logs)
 }
 
-/// Beside what `eth_getLogs` takes.
+/// The pagination fields, which are added to the filter of `eth_getLogs`.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct PageArguments {
@@ -30,16 +30,18 @@ struct PageArguments {
 }
 
 #[derive(Serialize)]
-struct PageJson {
+struct LogPageJson {
     logs: Vec<Box<RawValue>>,
-    /// The cursor of the next page; `null` at the end.
+    /// The cursor of the next page, or `null` on the last page.
     next: Option<Quantity<U256>>,
 }
 
 fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let query = LogQuery::new(arguments.required::<LogArguments>(0)?)?;
     if query.names_blocks() {
-        return Err(RpcError::InvalidParams { reason: "pages go over the whole chain: name a cursor, not blocks" });
+        return Err(RpcError::InvalidParams {
+            reason: "pervade_getLogs searches the whole chain; use a cursor instead of a block range",
+        });
     }
     let PageArguments { cursor, limit } = arguments.required(0)?;
     let limit = limit.map_or(LOGS_MAX, |Number64(limit)| limit.clamp(1, LOGS_MAX));
@@ -48,14 +50,16 @@ fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         let log = json(&log_json(block, receipts, at))?;
         bytes += log.get().len();
         logs.push(log);
-        // A log may have megabytes, and is never split.
+        // A log can be megabytes in size, so the page can also end at the byte limit.
         Ok((logs.len() as u64) < limit && bytes < LOG_BYTES_MAX)
     })?;
-    json(&PageJson { logs, next: next.map(|place| Quantity(place.cursor())) })
+    json(&LogPageJson { logs, next: next.map(|cursor| Quantity(cursor.cursor())) })
 }
 
-/// Calls `each` with matching logs, the newest first, until it answers `false`, enough blocks were looked at, or the time is over.
-/// Answers where to go on; `None` at the end of the chain.
+/// Calls `each` for the matching logs, newest first, until it returns `false` or the block limit or the timeout is
+/// reached.
+///
+/// Returns the position from which to resume, or `None` if the search reached the start of the chain.
 pub(super) fn walk(
     api: &Api,
     query: &LogQuery,
@@ -65,34 +69,36 @@ pub(super) fn walk(
         &[pervade_storage::Receipt],
         LogPosition,
     ) -> Result<bool, RpcError>,
-) -> Result<Option<Place>, RpcError> {
+) -> Result<Option<LogPageCursor>, RpcError> {
     let storage = api.storage();
-    let begin = match cursor {
-        None => Place { block: storage.head().number(), log: u64::MAX },
-        Some(Number(cursor)) => Place::from_cursor(cursor).ok_or_else(|| RpcError::argument(0, "cursor: unknown"))?,
-    };
-    let (blocks, rest) = storage.newest_blocks_with_logs(&query.filter, 0, begin.block, BLOCKS_MAX)?;
-    let begun = Instant::now();
-    for number in &blocks {
-        // The first one is always read, or it would never end.
-        if begun.elapsed() > api.limits.call_time_max && blocks.first() != Some(number) {
-            return Ok(Some(Place { block: *number, log: Place::END }));
+    let start = match cursor {
+        None => LogPageCursor { block: storage.head().number(), log: u64::MAX },
+        Some(Number(cursor)) => {
+            LogPageCursor::from_cursor(cursor).ok_or_else(|| RpcError::argument(0, "invalid cursor"))?
         }
-        // Blocks before the history of an imported chain have no receipts here.
+    };
+    let (blocks, rest) = storage.newest_blocks_with_logs(&query.filter, 0, start.block, BLOCKS_MAX)?;
+    let started = Instant::now();
+    for number in &blocks {
+        // Always read the first block, so that every page makes progress.
+        if started.elapsed() > api.limits.call_time_max && blocks.first() != Some(number) {
+            return Ok(Some(LogPageCursor { block: *number, log: LogPageCursor::END }));
+        }
+        // An imported chain has no receipts for the blocks before its history.
         let (Some(receipts), Some(block)) = (storage.receipts(*number)?, storage.block(*number)?) else { continue };
         for at in matching(query, &receipts).into_iter().rev() {
             let (_, _, log) = at;
-            if *number == begin.block && log >= begin.log {
+            if *number == start.block && log >= start.log {
                 continue;
             }
             if !each(&block, &receipts, at)? {
-                return Ok(Some(Place { block: *number, log }));
+                return Ok(Some(LogPageCursor { block: *number, log }));
             }
         }
     }
     if let Some(block) = rest {
-        return Ok(Some(Place { block, log: Place::END }));
+        return Ok(Some(LogPageCursor { block, log: LogPageCursor::END }));
     }
     let last = blocks.last().filter(|last| blocks.len() == BLOCKS_MAX && **last > 0);
-    Ok(last.map(|last| Place { block: *last, log: 0 }))
+    Ok(last.map(|last| LogPageCursor { block: *last, log: 0 }))
 }

@@ -1,6 +1,6 @@
-//! What people look through: pages with the newest first, however long the chain is.
+//! Paginated queries for the explorer, which work on a chain of any length.
 //!
-//! Each answer is bounded in what it says and in what was looked at for it: a page may be short though another follows.
+//! Both the size of a page and the work to find it are limited, so a page can be short even if more pages follow.
 mod logs;
 mod series;
 mod things;
@@ -15,21 +15,21 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     things::register(module)
 }
 
-/// Blocks that are looked at for one page.
+/// The maximum number of blocks to scan for one page.
 const BLOCKS_MAX: usize = 1_024;
 
-/// Where a page ends: a block, and the position of a log among its logs. The next page begins below.
+/// The end of a page, as a block number and a log index. The next page starts with the preceding log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct LogPageCursor {
     block: u64,
     log: u64,
 }
 
-/// Bits of a cursor that hold the log's position: a block of 2^32 logs would not fit a block.
+/// The number of cursor bits that hold the log index. A block cannot contain 2^32 logs.
 const LOG_BITS: usize = 32;
 
-impl Place {
-    /// Behind the last log of a block.
+impl LogPageCursor {
+    /// A log index that is past the last log of any block.
     const END: u64 = u32::MAX as u64;
 
     fn from_cursor(cursor: U256) -> Option<Self> {
@@ -48,10 +48,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_come_back_from_their_cursors() {
-        for place in [Place { block: 0, log: 0 }, Place { block: u64::MAX, log: u32::MAX.into() }] {
-            assert_eq!(Place::from_cursor(place.cursor()), Some(place));
+    fn cursor_round_trips() {
+        for position in [LogPageCursor { block: 0, log: 0 }, LogPageCursor { block: u64::MAX, log: u32::MAX.into() }] {
+            assert_eq!(LogPageCursor::from_cursor(position.cursor()), Some(position));
         }
-        assert_eq!(Place::from_cursor(U256::MAX), None);
+        assert_eq!(LogPageCursor::from_cursor(U256::MAX), None);
     }
 }

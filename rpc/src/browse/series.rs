@@ -1,4 +1,4 @@
-//! `pervade_getSeries`: numbers that a source said over time, as many as a chart can show.
+//! `pervade_getSeries`, which returns a source's numeric observations over time, sampled for a chart.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -12,9 +12,9 @@ use pervade_storage::{Direction, ObservationFilter, ObservationPosition, Observa
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// Points in one answer: each may take a search in the index.
+/// The maximum number of points per response. Each point can require an index lookup.
 const POINTS_MAX: u64 = 1_024;
-/// `ISemantics.ValueKind.Number`.
+/// The ABI value of `ISemantics.ValueKind.Number`.
 const NUMBER_KIND: u8 = 0;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -23,7 +23,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Question {
+struct SeriesQuery {
     source: Fixed<32>,
     subject: Fixed<32>,
     property: Fixed<32>,
@@ -35,50 +35,52 @@ struct Question {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SeriesJson {
-    /// Blocks of the first and the last point.
+    /// The block of the first point. `to_block` is the block of the last point.
     from_block: Quantity<u64>,
     to_block: Quantity<u64>,
-    /// Whether there are no others between the points.
+    /// Whether the points are all matching observations rather than a sample.
     is_complete: bool,
     points: Vec<PointJson>,
 }
 
-/// Unix milliseconds, value, block.
+/// A point, as its time in Unix milliseconds, its value and its block number.
 #[derive(Serialize)]
 struct PointJson(u64, Box<RawValue>, u64);
 
-type Found = (ObservationPosition, ObservationRecord);
+type IndexedObservation = (ObservationPosition, ObservationRecord);
 
 fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let question: Question = arguments.required(0)?;
+    let query: SeriesQuery = arguments.required(0)?;
     let storage = api.storage();
-    let points = question.points.map_or(POINTS_MAX, |Number64(points)| points.clamp(2, POINTS_MAX));
-    let word = |Fixed(bytes): Fixed<32>| vec![B256::from(bytes)];
+    let points = query.points.map_or(POINTS_MAX, |Number64(points)| points.clamp(2, POINTS_MAX));
+    let single = |Fixed(bytes): Fixed<32>| vec![B256::from(bytes)];
     let filter = ObservationFilter {
-        subjects: word(question.subject),
-        sources: word(question.source),
-        properties: word(question.property),
+        subjects: single(query.subject),
+        sources: single(query.source),
+        properties: single(query.property),
         ..ObservationFilter::default()
     };
-    let first = question.from_block.map_or(0, |Number64(block)| block);
-    let last = question.to_block.map_or(u64::MAX, |Number64(block)| block);
-    let (found, is_complete) = evenly(storage, &filter, (first, last), points)?;
-    let block = |found: Option<&Found>| Quantity(found.map_or(0, |(position, _)| position.block));
+    let first = query.from_block.map_or(0, |Number64(block)| block);
+    let last = query.to_block.map_or(u64::MAX, |Number64(block)| block);
+    let (found, is_complete) = sample(storage, &filter, (first, last), points)?;
+    let block = |found: Option<&IndexedObservation>| Quantity(found.map_or(0, |(position, _)| position.block));
     let (from_block, to_block) = (block(found.first()), block(found.last()));
-    let numbers = found.into_iter().filter(|(_, said)| said.kind == NUMBER_KIND);
-    let points = numbers
-        .map(|(position, said)| Ok(PointJson(said.time_ms, RawValue::from_string(value_json(&said))?, position.block)));
+    let numbers = found.into_iter().filter(|(_, record)| record.kind == NUMBER_KIND);
+    let points = numbers.map(|(position, record)| {
+        Ok(PointJson(record.time_ms, RawValue::from_string(value_json(&record))?, position.block))
+    });
     let points = points.collect::<Result<_, RpcError>>()?;
     json(&SeriesJson { from_block, to_block, is_complete, points })
 }
 
-/// All that the filter finds in these blocks, if there are no more than `points`; else as many, evenly over the blocks.
-fn evenly(
+/// Returns all matching observations if there are at most `points`, and otherwise a sample that is spread evenly over
+/// the blocks. The flag is `true` if the result is complete.
+fn sample(
     storage: &Storage,
     filter: &ObservationFilter,
     (first, last): (u64, u64),
     points: u64,
-) -> Result<(Vec<Found>, bool), RpcError> {
+) -> Result<(Vec<IndexedObservation>, bool), RpcError> {
     let forward = |from| ObservationFilter { from, last, ..filter.clone() };
     let start = ObservationPosition { block: first, ordinal: 0 };
     let all = storage.observations(&forward(start), usize::try_from(points).unwrap_or(usize::MAX))?;
@@ -91,12 +93,12 @@ fn evenly(
     let (Some((oldest_at, _)), Some((newest_at, _))) = (all.found.first(), newest.first()) else {
         return Ok((all.found, false));
     };
-    let (begin, width) = (oldest_at.block, newest_at.block.saturating_sub(oldest_at.block));
-    let mut found: Vec<Found> = Vec::new();
+    let (start_block, width) = (oldest_at.block, newest_at.block.saturating_sub(oldest_at.block));
+    let mut found: Vec<IndexedObservation> = Vec::new();
     for point in 0..points.saturating_sub(1) {
-        // Both are below 2^64: the product is not.
+        // The product of two 64-bit numbers needs 128 bits.
         let offset = u128::from(width) * u128::from(point) / u128::from(points - 1);
-        let block = begin.saturating_add(u64::try_from(offset).unwrap_or(u64::MAX));
+        let block = start_block.saturating_add(u64::try_from(offset).unwrap_or(u64::MAX));
         if found.last().is_some_and(|(before, _)| before.block >= block) {
             continue;
         }

@@ -1,14 +1,13 @@
-//! `pervade_getThings`: the things of the chain, the newest first, each with what it said last.
+//! `pervade_getThings`, which lists the registered things, newest first, each with its latest observation.
 //!
-//! Logs say which there are. Where a node has none of the first blocks, those that were registered there follow from the state, in the
-//! order of the hashes of their descriptions.
-use super::{Place, logs::walk};
+//! The list comes from the registration logs. If the node lacks the earliest blocks, the things that were registered in
+//! them are read from the state afterward, ordered by the hash of their description.
+use super::{LogPageCursor, logs::walk};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
-    convert::Quantity,
     eth::LogQuery,
-    observations::{Entries, EntryJson},
+    observations::EntryBuilder,
     params::{Arguments, Number, Number64},
 };
 use alloy_primitives::{Address, B256, U256};
@@ -17,17 +16,18 @@ use jsonrpsee::server::RegisterMethodError;
 use pervade_chainspec::params::{THING_ID_BYTES_MAX, THINGS_ADDRESS};
 use pervade_contracts::IThings;
 use pervade_evm_ext::things::{self, ThingRecord};
-use pervade_storage::{ContentPlace, Direction, LogFilter, ObservationFilter, ObservationPosition, StateView};
-use serde::{Deserialize, Serialize};
+use pervade_rpc_types::{ThingPage, ThingSummary};
+use pervade_storage::{ContentCursor, Direction, LogFilter, ObservationFilter, ObservationPosition, StateView};
+use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// Things in one answer: each takes a read of its description.
+/// The maximum number of things per page. Each requires reading its description.
 const THINGS_MAX: u64 = 64;
-/// Slots that name descriptions, and other long values, in one answer: each takes a few reads.
+/// The maximum number of blob slots to scan per page. Each requires a few reads.
 const SLOTS_MAX: usize = 4_096;
-/// First byte of a cursor that is a place in the state, and no block.
+/// The first byte of a cursor that points into the state rather than into the logs.
 const STATE_CURSOR: u8 = 1;
-/// Characters of a title; what is longer is cut.
+/// The maximum length of a title, in characters. Longer titles are truncated.
 const TITLE_CHARS_MAX: usize = 256;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -36,82 +36,62 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 
 #[derive(Deserialize, Default)]
 #[serde(default, deny_unknown_fields)]
-struct Filter {
-    /// Things that belong to this account now.
+struct ThingFilter {
+    /// Matches the things that this account currently owns.
     owner: Option<Address>,
-    /// Part of their ids, in any case.
+    /// Matches the things whose ID contains this string, ignoring case.
     text: Option<String>,
     cursor: Option<Number>,
     limit: Option<Number64>,
 }
 
-#[derive(Serialize)]
-struct PageJson {
-    things: Vec<ThingJson>,
-    /// The cursor of the next page; `null` at the end.
-    next: Option<Quantity<U256>>,
-}
-
-#[derive(Serialize)]
-struct ThingJson {
-    thing: B256,
-    id: String,
-    /// Of its description.
-    title: Option<String>,
-    owner: Address,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fleet: Option<B256>,
-    /// What it said last, by itself or as an answer.
-    latest: Option<EntryJson>,
-}
-
 fn get_things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let Filter { owner, text, cursor, limit } = arguments.optional(0)?.unwrap_or_default();
+    let ThingFilter { owner, text, cursor, limit } = arguments.optional(0)?.unwrap_or_default();
     if text.as_ref().is_some_and(|text| text.len() > THING_ID_BYTES_MAX) {
-        return Err(RpcError::argument(0, format!("text: an id has at most {THING_ID_BYTES_MAX} bytes")));
+        return Err(RpcError::argument(0, format!("text: a thing ID has at most {THING_ID_BYTES_MAX} bytes")));
     }
-    let mut page = Page {
+    let mut page = PageBuilder {
         api,
         view: api.storage().latest_view(),
         owner,
         text: text.unwrap_or_default().to_lowercase(),
         limit: limit.map_or(THINGS_MAX, |Number64(limit)| limit.clamp(1, THINGS_MAX)),
-        entries: Entries::default(),
+        entries: EntryBuilder::default(),
         things: Vec::new(),
     };
-    let next = match cursor.as_ref().and_then(|Number(cursor)| place(*cursor)) {
+    let next = match cursor.as_ref().and_then(|Number(cursor)| decode_state_cursor(*cursor)) {
         Some(from) => page.add_older(&from)?.map(state_cursor),
         None => match page.add_logged(cursor)? {
-            None if api.storage().first_block() > 0 => Some(state_cursor(ContentPlace::default())),
-            next => next.map(|place| place.cursor()),
+            None if api.storage().first_block() > 0 => Some(state_cursor(ContentCursor::default())),
+            next => next.map(|position| position.cursor()),
         },
     };
-    json(&PageJson { things: page.things, next: next.map(Quantity) })
+    json(&ThingPage { things: page.things, next })
 }
 
-fn state_cursor(ContentPlace(place): ContentPlace) -> U256 {
-    U256::from_be_slice(&[&[STATE_CURSOR][..], &place].concat())
+fn state_cursor(ContentCursor(position): ContentCursor) -> U256 {
+    U256::from_be_slice(&[&[STATE_CURSOR][..], &position].concat())
 }
 
-/// The place in the state that a cursor is; `None`: it is one of logs.
-fn place(cursor: U256) -> Option<ContentPlace> {
-    let [STATE_CURSOR, place @ ..] = cursor.to_be_bytes::<32>() else { return None };
-    Some(ContentPlace(place))
+/// Decodes a state cursor, or returns `None` for a log cursor.
+fn decode_state_cursor(cursor: U256) -> Option<ContentCursor> {
+    let [STATE_CURSOR, position @ ..] = cursor.to_be_bytes::<32>() else { return None };
+    Some(ContentCursor(position))
 }
 
-/// What is wanted, and what was found.
-struct Page<'a> {
+/// The filter of a page and the things that have been collected so far.
+struct PageBuilder<'a> {
     api: &'a Api,
     view: StateView,
     owner: Option<Address>,
     text: String,
     limit: u64,
-    entries: Entries,
-    things: Vec<ThingJson>,
+    entries: EntryBuilder,
+    things: Vec<ThingSummary>,
 }
 
-impl Page<'_> {
-    fn add_logged(&mut self, cursor: Option<Number>) -> Result<Option<Place>, RpcError> {
+impl PageBuilder<'_> {
+    fn add_logged(&mut self, cursor: Option<Number>) -> Result<Option<LogPageCursor>, RpcError> {
         let mut seen = BTreeSet::new();
         walk(self.api, &registrations(self.owner, None), cursor, |_, receipts, (transaction, position, _)| {
             let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
@@ -119,21 +99,21 @@ impl Page<'_> {
             if !seen.insert(id) {
                 return Ok(true);
             }
-            // Its id is in the log: whom the text leaves out costs no look into the state.
+            // The log contains the ID, so things that do not match the search string need no state read.
             let registered = log.and_then(|log| IThings::ThingRegistered::decode_log_data(&log.data).ok());
             if registered.as_ref().is_none_or(|registered| self.has_text(&registered.id)) {
-                // A thing that was registered anew is listed once, in its place of today.
+                // A re-registered thing is listed only once, at its latest registration.
                 self.add(id, |record| registered.is_none_or(|registered| registered.generation == record.generation))?;
             }
-            Ok(self.has_room())
+            Ok(self.has_capacity())
         })
     }
 
-    fn add_older(&mut self, from: &ContentPlace) -> Result<Option<ContentPlace>, RpcError> {
+    fn add_older(&mut self, from: &ContentCursor) -> Result<Option<ContentCursor>, RpcError> {
         let found = self.api.storage().content_slots(&THINGS_ADDRESS, from, SLOTS_MAX)?;
-        for (slot, place) in found.slots {
-            if !self.has_room() {
-                return Ok(Some(place));
+        for (slot, position) in found.slots {
+            if !self.has_capacity() {
+                return Ok(Some(position));
             }
             let thing = things::thing_described_at(self.api.spec(), &self.view, self.view.number(), slot)?;
             let Some(id) = thing else { continue };
@@ -149,7 +129,7 @@ impl Page<'_> {
         Ok(found.next)
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         (self.things.len() as u64) < self.limit
     }
 
@@ -157,7 +137,7 @@ impl Page<'_> {
         id.to_lowercase().contains(&self.text)
     }
 
-    /// Adds a thing that is registered now, if it is wanted.
+    /// Adds a thing if it is currently registered and matches the filter.
     fn add(&mut self, id: B256, is_wanted: impl FnOnce(&ThingRecord) -> bool) -> Result<(), RpcError> {
         let record = things::thing(self.api.spec(), &self.view, self.view.number(), id)?;
         let Some(record) = record.filter(|record| self.has_text(&record.id) && is_wanted(record)) else {
@@ -170,7 +150,8 @@ impl Page<'_> {
     }
 }
 
-/// Logs that say which things there are, or which an account got; or whether a thing is among them.
+/// Returns the query for registration logs, optionally for one thing. With an owner, it also matches transfers to that
+/// owner.
 fn registrations(owner: Option<Address>, thing: Option<B256>) -> LogQuery {
     let registered = IThings::ThingRegistered::SIGNATURE_HASH;
     let thing = thing.into_iter().collect();
@@ -183,7 +164,7 @@ fn registrations(owner: Option<Address>, thing: Option<B256>) -> LogQuery {
     LogQuery::over_all(LogFilter { addresses: vec![THINGS_ADDRESS], topics })
 }
 
-fn summary(api: &Api, entries: &mut Entries, thing: B256, record: ThingRecord) -> Result<ThingJson, RpcError> {
+fn summary(api: &Api, entries: &mut EntryBuilder, thing: B256, record: ThingRecord) -> Result<ThingSummary, RpcError> {
     let filter = ObservationFilter {
         sources: vec![thing],
         direction: Direction::Backward,
@@ -191,10 +172,10 @@ fn summary(api: &Api, entries: &mut Entries, thing: B256, record: ThingRecord) -
         ..ObservationFilter::default()
     };
     let latest = match api.storage().observations(&filter, 1)?.found.first() {
-        Some((position, said)) => Some(entries.entry(api, position.block, said)?),
+        Some((position, observation)) => Some(entries.entry(api, position.block, observation)?),
         None => None,
     };
-    Ok(ThingJson {
+    Ok(ThingSummary {
         thing,
         id: record.id,
         title: title(&record.description),
@@ -204,7 +185,7 @@ fn summary(api: &Api, entries: &mut Entries, thing: B256, record: ThingRecord) -
     })
 }
 
-/// The title of a Thing Description, if it has one.
+/// Returns the title of a Thing Description, if it has one.
 fn title(description: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Titled {
@@ -219,10 +200,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_title_is_cut_at_its_limit() {
-        let of = |count| title(format!("{{\"title\":\"{}\",\"id\":\"x\"}}", "ü".repeat(count)).as_bytes());
-        assert_eq!(of(TITLE_CHARS_MAX).unwrap().chars().count(), TITLE_CHARS_MAX);
-        assert_eq!(of(TITLE_CHARS_MAX + 1).unwrap().chars().count(), TITLE_CHARS_MAX);
+    fn truncates_long_title() {
+        let title_of_length = |count| title(format!("{{\"title\":\"{}\",\"id\":\"x\"}}", "ü".repeat(count)).as_bytes());
+        assert_eq!(title_of_length(TITLE_CHARS_MAX).unwrap().chars().count(), TITLE_CHARS_MAX);
+        assert_eq!(title_of_length(TITLE_CHARS_MAX + 1).unwrap().chars().count(), TITLE_CHARS_MAX);
         assert_eq!(title(b"{\"id\":\"x\"}"), None);
     }
 }

@@ -1,34 +1,34 @@
-//! [`Client`]: what one client holds of what is shared, and [`Share`]: a part of it, given back when dropped.
-use super::{ClientId, Clients, Shared, may_take, steps::SteppedTask};
+//! Tracks each client's use of shared resources. A [`Reservation`] holds part of a budget and releases it when dropped.
+use super::{ClientId, ClientRegistry, Clients, may_take, scheduler::ScheduledTask};
 use crate::{RpcError, RpcLimits};
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
-/// What is shared, besides sockets and processors.
+/// A shared resource, other than sockets and CPU time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Budget {
-    /// Bytes of requests that are being read or answered.
+    /// The bytes of requests that are being read or handled.
     Requests,
-    /// Bytes of answers that were not taken yet.
-    Answers,
-    /// Calls that wait for a block.
+    /// The bytes of responses that clients have not read yet.
+    Responses,
+    /// The calls that are waiting for a block.
     Waits,
-    /// Questions for a receipt that wait for a block.
+    /// The receipt requests that are waiting for a block.
     Receipts,
-    /// Polling filters.
+    /// The installed polling filters.
     Filters,
-    /// Bytes that polling filters take.
+    /// The memory that polling filters use, in bytes.
     FilterBytes,
-    /// Subscriptions.
+    /// The active subscriptions.
     Subscriptions,
 }
 
-/// All of them, in their order.
+/// All budgets, in declaration order.
 const BUDGETS: [Budget; 7] = [
     Budget::Requests,
-    Budget::Answers,
+    Budget::Responses,
     Budget::Waits,
     Budget::Receipts,
     Budget::Filters,
@@ -37,11 +37,11 @@ const BUDGETS: [Budget; 7] = [
 ];
 
 impl Budget {
-    /// How much there is for all.
+    /// Returns the total capacity for all clients.
     const fn max(self, limits: &RpcLimits) -> usize {
         match self {
             Self::Requests => limits.requests_bytes_max,
-            Self::Answers => limits.answers_bytes_max,
+            Self::Responses => limits.unread_responses_bytes_max,
             Self::Waits => limits.waits_max,
             Self::Receipts => limits.receipts_waiting_max,
             Self::Filters => limits.filters_max,
@@ -50,27 +50,27 @@ impl Budget {
         }
     }
 
-    /// For messages.
+    /// Returns the name to use in error messages.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::Requests => "memory for requests",
-            Self::Answers => "memory for answers",
-            Self::Waits => "calls that wait for a block",
-            Self::Receipts => "receipts that are waited for",
+            Self::Requests => "request memory",
+            Self::Responses => "response memory",
+            Self::Waits => "waiting calls",
+            Self::Receipts => "waiting receipt requests",
             Self::Filters => "filters",
-            Self::FilterBytes => "memory for filters",
+            Self::FilterBytes => "filter memory",
             Self::Subscriptions => "subscriptions",
         }
     }
 }
 
-/// How much there is of each budget.
+/// The total capacity of each budget.
 #[derive(Debug)]
 pub(super) struct Budgets([usize; BUDGETS.len()]);
 
-/// How much is held of each.
+/// The amount of each budget that is in use.
 #[derive(Debug, Default)]
-pub(super) struct Held([AtomicUsize; BUDGETS.len()]);
+pub(super) struct BudgetUsage([AtomicUsize; BUDGETS.len()]);
 
 impl Budgets {
     pub(super) fn new(limits: &RpcLimits) -> Self {
@@ -82,22 +82,22 @@ impl Budgets {
     }
 }
 
-impl Held {
-    fn of(&self, budget: Budget) -> &AtomicUsize {
+impl BudgetUsage {
+    fn counter(&self, budget: Budget) -> &AtomicUsize {
         &self.0[budget as usize]
     }
 }
 
-/// One client. Clones are the same.
+/// A handle to one client's resource usage. Clones refer to the same client.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     id: ClientId,
-    held: Arc<Held>,
+    held: Arc<BudgetUsage>,
     clients: Clients,
 }
 
 impl Client {
-    pub(super) fn new(id: ClientId, held: Arc<Held>, clients: Clients) -> Self {
+    pub(super) fn new(id: ClientId, held: Arc<BudgetUsage>, clients: Clients) -> Self {
         Self { id, held, clients }
     }
 
@@ -105,64 +105,70 @@ impl Client {
         self.id
     }
 
-    /// Runs a task of the client, whose steps wait until it is this client's turn. One inside another would wait for itself.
-    pub(crate) fn step_by_step<F: Future>(&self, task: F) -> SteppedTask<F> {
-        self.clients.0.steps.task(self.id, task)
+    /// Wraps a task so that each poll is scheduled fairly among clients. Scheduled tasks must not be nested, or they
+    /// would deadlock.
+    pub(crate) fn schedule<F: Future>(&self, task: F) -> ScheduledTask<F> {
+        self.clients.0.scheduler.task(self.id, task)
     }
 
-    /// One more of a budget.
+    /// Reserves one unit of a budget.
     ///
     /// # Errors
-    /// [`RpcError::ShareUsed`]: the client holds as many as are free.
-    pub(crate) fn take(&self, budget: Budget) -> Result<Share, RpcError> {
-        self.take_some(budget, 1)
+    /// Returns [`RpcError::ClientLimitReached`] if the client already holds at least as much as is free.
+    pub(crate) fn take(&self, budget: Budget) -> Result<Reservation, RpcError> {
+        self.take_amount(budget, 1)
     }
 
-    /// So much more of a budget.
+    /// Reserves `amount` units of a budget.
     ///
     /// # Errors
-    /// [`RpcError::ShareUsed`]: the client holds as much as is free.
-    pub(crate) fn take_some(&self, budget: Budget, amount: usize) -> Result<Share, RpcError> {
-        let mut share = self.hold(budget);
-        if share.grow(amount) { Ok(share) } else { Err(RpcError::ShareUsed { what: budget.name() }) }
-    }
-
-    /// A share of nothing yet.
-    pub(super) fn hold(&self, budget: Budget) -> Share {
-        Share { client: self.clone(), budget, amount: 0 }
-    }
-
-    /// Whether the client may get another answer. If not, somebody waits for it to take those it has.
-    pub(crate) fn has_room(&self) -> bool {
-        let room = self.may_take(Budget::Answers);
-        if !room {
-            self.clients.0.starving.store(true, Ordering::Relaxed);
+    /// Returns [`RpcError::ClientLimitReached`] if the client already holds at least as much as is free.
+    pub(crate) fn take_amount(&self, budget: Budget, amount: usize) -> Result<Reservation, RpcError> {
+        let mut reservation = self.hold(budget);
+        if reservation.grow(amount) {
+            Ok(reservation)
+        } else {
+            Err(RpcError::ClientLimitReached { what: budget.name() })
         }
-        room
     }
 
-    /// Whether the client has no room for another answer while a call waits for room.
-    pub(super) fn is_in_its_own_way(&self) -> bool {
-        self.clients.0.starving.load(Ordering::Relaxed) && !self.may_take(Budget::Answers)
+    /// Returns an empty reservation.
+    pub(super) fn hold(&self, budget: Budget) -> Reservation {
+        Reservation { client: self.clone(), budget, amount: 0 }
     }
 
-    /// Whether the client may take more of a budget.
+    /// Returns whether the client has memory left for another response. If not, records that a call is blocked until
+    /// responses are read.
+    pub(crate) fn has_capacity(&self) -> bool {
+        let has_capacity = self.may_take(Budget::Responses);
+        if !has_capacity {
+            self.clients.0.is_blocked.store(true, Ordering::Relaxed);
+        }
+        has_capacity
+    }
+
+    /// Returns whether the client's unread responses fill its budget while a call is blocked.
+    pub(super) fn is_blocked_by_unread_responses(&self) -> bool {
+        self.clients.0.is_blocked.load(Ordering::Relaxed) && !self.may_take(Budget::Responses)
+    }
+
+    /// Returns whether the client may reserve more of a budget.
     fn may_take(&self, budget: Budget) -> bool {
-        let Shared { held, budgets, .. } = &*self.clients.0;
-        let all = held.of(budget).load(Ordering::Relaxed);
-        may_take(self.held.of(budget).load(Ordering::Relaxed), budgets.free(budget, all))
+        let ClientRegistry { held, budgets, .. } = &*self.clients.0;
+        let all = held.counter(budget).load(Ordering::Relaxed);
+        may_take(self.held.counter(budget).load(Ordering::Relaxed), budgets.free(budget, all))
     }
 }
 
-/// A part of a budget that a client holds.
+/// A part of a budget that a client holds until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Share {
+pub(crate) struct Reservation {
     client: Client,
     budget: Budget,
     amount: usize,
 }
 
-impl Share {
+impl Reservation {
     pub(super) fn amount(&self) -> usize {
         self.amount
     }
@@ -171,28 +177,29 @@ impl Share {
         &self.client
     }
 
-    /// Holds more, and says whether the client may: what is there already is counted all the same.
+    /// Increases the reservation, and returns whether the client was within its limit. The amount is counted either
+    /// way, because the memory is already in use.
     pub(super) fn grow(&mut self, amount: usize) -> bool {
         self.amount = self.amount.saturating_add(amount);
-        let Shared { held, budgets, .. } = &*self.client.clients.0;
-        let own = self.client.held.of(self.budget).fetch_add(amount, Ordering::Relaxed);
-        let all = held.of(self.budget).fetch_add(amount, Ordering::Relaxed);
+        let ClientRegistry { held, budgets, .. } = &*self.client.clients.0;
+        let own = self.client.held.counter(self.budget).fetch_add(amount, Ordering::Relaxed);
+        let all = held.counter(self.budget).fetch_add(amount, Ordering::Relaxed);
         may_take(own, budgets.free(self.budget, all))
     }
 
-    /// Gives a part back, at most what it holds.
+    /// Releases up to `amount` units.
     pub(super) fn shrink(&mut self, amount: usize) {
         let amount = amount.min(self.amount);
         self.amount -= amount;
-        self.client.held.of(self.budget).fetch_sub(amount, Ordering::Relaxed);
-        self.client.clients.0.held.of(self.budget).fetch_sub(amount, Ordering::Relaxed);
-        if self.budget == Budget::Answers && amount > 0 {
-            self.client.clients.answers_taken();
+        self.client.held.counter(self.budget).fetch_sub(amount, Ordering::Relaxed);
+        self.client.clients.0.held.counter(self.budget).fetch_sub(amount, Ordering::Relaxed);
+        if self.budget == Budget::Responses && amount > 0 {
+            self.client.clients.on_responses_read();
         }
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.shrink(self.amount);
     }

@@ -1,5 +1,5 @@
-//! [`Connection`]: what is known of one socket, for those who must choose which one to close.
-use super::{Budget, Client, Exchange, STALL_TIME_MAX, Share};
+//! Tracks the activity of each socket, so that the server can apply backpressure and choose which connection to close.
+use super::{Budget, Client, Exchange, Reservation, STALL_TIME_MAX};
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use std::{
@@ -13,26 +13,29 @@ use std::{
     time::Instant,
 };
 
-/// Calls under way on one connection (a WebSocket); it is not read meanwhile.
+/// The maximum number of concurrent calls on one WebSocket. At the limit, the server stops reading from it.
 const CALLS_MAX: usize = 128;
-/// Bytes of requests that are read from a connection whatever else its client holds.
+/// The request size that is always accepted, even if the client has exhausted its memory budget.
 const SMALL_REQUEST_BYTES: usize = 64 * 1024;
-/// Requests under way on one connection of HTTP/2: enough for a page, and few enough to count with.
+/// The maximum number of concurrent HTTP/2 streams per connection. It is enough for a browser and keeps memory bounded.
 pub(super) const STREAMS_MAX: u32 = 32;
-/// Of the small requests, the part of each of them.
+/// Each HTTP/2 stream's part of [`SMALL_REQUEST_BYTES`].
 const SMALL_STREAM_BYTES: usize = SMALL_REQUEST_BYTES / STREAMS_MAX as usize;
-const _: () = assert!((STREAMS_MAX as usize) < CALLS_MAX, "reading never stops for calls: their windows must open");
+const _: () = assert!(
+    (STREAMS_MAX as usize) < CALLS_MAX,
+    "the call limit must never pause an HTTP/2 connection, which has to read window updates"
+);
 
-/// One socket of a client.
+/// The state of one client socket.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(super) id: u64,
-    /// Where it comes from.
+    /// The peer's IP address.
     pub(crate) address: IpAddr,
-    /// Whom the socket is counted for.
+    /// The client that the socket is attributed to.
     pub(super) client: Client,
     calls: AtomicUsize,
-    /// Answers over HTTP/2 that are on their way.
+    /// The number of HTTP/2 responses that are being sent.
     deliveries: AtomicU32,
     closed: AtomicBool,
     reader: AtomicWaker,
@@ -42,18 +45,18 @@ pub(crate) struct Connection {
 
 #[derive(Debug)]
 struct Traffic {
-    /// When a byte went one way or the other.
-    moved: Instant,
-    /// Since when the socket takes nothing though there is something to take.
+    /// The time of the last read or write.
+    last_activity: Instant,
+    /// The time since which writes have been blocked, if they are.
     stalled: Option<Instant>,
-    /// What the socket's bytes are counted in; `None` with HTTP/2, where each request has its own.
+    /// The exchange that the socket's bytes are charged to. It is `None` with HTTP/2, where each request has its own.
     exchange: Option<Arc<Exchange>>,
 }
 
 impl Connection {
     pub(super) fn new(id: u64, address: IpAddr, client: Client) -> Self {
         let (now, exchange) = (Instant::now(), Exchange::new(&client, SMALL_REQUEST_BYTES));
-        let traffic = Traffic { moved: now, stalled: None, exchange: Some(exchange) };
+        let traffic = Traffic { last_activity: now, stalled: None, exchange: Some(exchange) };
         Self {
             id,
             address,
@@ -67,42 +70,42 @@ impl Connection {
         }
     }
 
-    /// A new request. Without HTTP/2 what was there before it is answered.
-    pub(super) fn begin_request(&self, is_stream: bool) -> Arc<Exchange> {
+    /// Starts a new request. With HTTP/1, this implies that the previous response is complete.
+    pub(super) fn start_request(&self, is_stream: bool) -> Arc<Exchange> {
         let small_bytes = if is_stream { SMALL_STREAM_BYTES } else { SMALL_REQUEST_BYTES };
         let exchange = Exchange::new(&self.client, small_bytes);
         self.traffic.lock().exchange = (!is_stream).then(|| exchange.clone());
         exchange
     }
 
-    /// One more answer over HTTP/2 is on its way.
-    pub(super) fn begin_delivery(&self) {
+    /// Records that an HTTP/2 response is being sent.
+    pub(super) fn start_delivery(&self) {
         self.deliveries.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// One of them is written, or will not be.
+    /// Records that an HTTP/2 response was sent or abandoned.
     pub(super) fn end_delivery(&self) {
         self.deliveries.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// How many there are.
+    /// Returns the number of HTTP/2 responses that are being sent.
     pub(super) fn deliveries(&self) -> u32 {
         self.deliveries.load(Ordering::Relaxed)
     }
 
-    /// Since when nothing moved. `None` while a call is under way.
+    /// Returns the time of the last activity, or `None` while a call is in flight.
     pub(super) fn idle_since(&self) -> Option<Instant> {
-        (self.calls.load(Ordering::Relaxed) == 0).then(|| self.traffic.lock().moved)
+        (self.calls.load(Ordering::Relaxed) == 0).then(|| self.traffic.lock().last_activity)
     }
 
-    /// Whether the socket has taken nothing for too long though there is something to take.
+    /// Returns whether writes have been blocked for too long.
     pub(super) fn is_stuck(&self) -> bool {
         let traffic = self.traffic.lock();
         let time_max = || traffic.exchange.as_ref().map_or(STALL_TIME_MAX, |exchange| exchange.stall_time_max());
         traffic.stalled.is_some_and(|since| since.elapsed() >= time_max())
     }
 
-    /// Ends reading and writing, whoever owns the socket: a server drops it then.
+    /// Makes all reads and writes fail, which causes the task that owns the socket to drop it.
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         self.reader.wake();
@@ -113,14 +116,14 @@ impl Connection {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Whether to read on. Who does not take his answers is not listened to, nor who has enough calls under way.
+    /// Polls whether the socket may be read. Reading pauses while writes are blocked or too many calls are in flight.
     pub(super) fn poll_read(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         self.reader.register(context.waker());
         let busy = self.calls.load(Ordering::Acquire) >= CALLS_MAX || self.traffic.lock().stalled.is_some();
         if busy && !self.is_closed() { Poll::Pending } else { Poll::Ready(self.check()) }
     }
 
-    /// Whether to write on.
+    /// Checks whether the socket may be written to.
     pub(super) fn check_write(&self, context: &Context<'_>) -> io::Result<()> {
         self.writer.register(context.waker());
         self.check()
@@ -130,35 +133,35 @@ impl Connection {
         if self.is_closed() { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
-    /// Bytes were read.
+    /// Records bytes that were read.
     ///
     /// # Errors
-    /// They are of a large request, and the client has its share of memory.
+    /// Returns an error if they belong to a large request and the client has exhausted its memory budget.
     pub(super) fn received(&self, bytes: usize) -> io::Result<()> {
         let mut traffic = self.traffic.lock();
-        traffic.moved = Instant::now();
+        traffic.last_activity = Instant::now();
         traffic.exchange.as_ref().map_or(Ok(()), |exchange| exchange.received(bytes))
     }
 
-    /// Bytes were written.
+    /// Records bytes that were written.
     pub(super) fn sent(&self, bytes: usize) {
         let mut traffic = self.traffic.lock();
-        traffic.moved = Instant::now();
+        traffic.last_activity = Instant::now();
         if let Some(exchange) = &traffic.exchange {
-            exchange.settle(bytes);
+            exchange.release_response(bytes);
         }
         if traffic.stalled.take().is_some() {
             self.reader.wake();
         }
     }
 
-    /// The other end takes nothing.
+    /// Records that a write blocked because the peer is not reading.
     pub(super) fn stall(&self) {
         self.traffic.lock().stalled.get_or_insert_with(Instant::now);
     }
 }
 
-/// Who makes a call: a client, over a connection.
+/// The client and connection that a call came from.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     client: Client,
@@ -171,64 +174,64 @@ impl Caller {
         Self { client, connection, exchange }
     }
 
-    /// Who made a request that came through a server.
-    pub(crate) fn of(extensions: &hyper::http::Extensions) -> Option<Self> {
+    /// Returns the caller of a request, or `None` if the request did not come through a listener.
+    pub(crate) fn from_extensions(extensions: &hyper::http::Extensions) -> Option<Self> {
         extensions.get::<Self>().cloned()
     }
 
-    /// What the bytes of such a request and of its answer are counted in.
+    /// Returns the exchange that a request and its response are charged to.
     pub(crate) fn exchange(extensions: &hyper::http::Extensions) -> Option<Arc<Exchange>> {
         extensions.get::<Self>().map(|caller| caller.exchange.clone())
     }
 
-    /// Whose budgets the call is counted in.
+    /// Returns the client whose budgets the call uses.
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Which connection it comes over.
+    /// Returns the ID of the call's connection.
     pub(super) fn connection(&self) -> u64 {
         self.connection.id
     }
 
-    /// So many bytes go to the socket.
-    pub(crate) fn owe(&self, bytes: usize) {
-        self.exchange.owe(&self.client, bytes);
+    /// Charges response bytes that are about to be written to the socket.
+    pub(crate) fn charge_response(&self, bytes: usize) {
+        self.exchange.charge_response(&self.client, bytes);
     }
 
-    /// A call or a batch that is being answered.
-    pub(crate) fn begin(&self) -> CallUnderWay {
+    /// Marks the start of a call or a batch.
+    pub(crate) fn start_call(&self) -> CallGuard {
         self.connection.calls.fetch_add(1, Ordering::AcqRel);
         let request = self.exchange.take_request();
-        CallUnderWay { caller: self.clone(), _request: request, answer: self.client.hold(Budget::Answers) }
+        CallGuard { caller: self.clone(), _request: request, response: self.client.hold(Budget::Responses) }
     }
 }
 
-/// See [`Caller::begin`]. Until it ends, the connection is not idle, and the request's bytes are counted.
-pub(crate) struct CallUnderWay {
+/// A guard for an in-flight call. While it exists, the connection is not idle and the request's bytes are charged.
+pub(crate) struct CallGuard {
     caller: Caller,
-    _request: Share,
-    answer: Share,
+    _request: Reservation,
+    response: Reservation,
 }
 
-impl CallUnderWay {
-    /// So many more bytes of the answer are there. Whether the client may have more still.
+impl CallGuard {
+    /// Charges more response bytes, and returns whether the client is still within its limit.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
-        self.answer.grow(bytes)
+        self.response.grow(bytes)
     }
 
-    /// The answer goes to the socket.
-    pub(crate) fn answered(&mut self, bytes: usize) {
-        self.answer.shrink(self.answer.amount());
-        self.caller.owe(bytes);
+    /// Records that the response is complete, and moves its charge to the socket.
+    pub(crate) fn complete(&mut self, bytes: usize) {
+        self.response.shrink(self.response.amount());
+        self.caller.charge_response(bytes);
     }
 }
 
-impl Drop for CallUnderWay {
+impl Drop for CallGuard {
     fn drop(&mut self) {
         let connection = &self.caller.connection;
-        // Its answer is still to be sent: the time of being idle begins now.
-        connection.traffic.lock().moved = Instant::now();
+        // The response has yet to be sent, so the idle time starts now.
+        connection.traffic.lock().last_activity = Instant::now();
         if connection.calls.fetch_sub(1, Ordering::AcqRel) == CALLS_MAX {
             connection.reader.wake();
         }

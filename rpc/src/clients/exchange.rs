@@ -1,63 +1,67 @@
-//! [`Exchange`]: what a request and its answer take in memory, while they come and go.
-use super::{Budget, Client, STALL_TIME_MAX, STALL_TIME_MAX_IN_THE_WAY, Share};
+//! Accounts for the memory that a request and its response use while they are transferred.
+use super::{Budget, Client, Reservation, STALL_TIME_MAX, STALL_TIME_MAX_WHILE_BLOCKING};
 use parking_lot::Mutex;
 use std::{io, sync::Arc, time::Duration};
 
-/// One request with its answer; of a WebSocket, all that go over it.
+/// The memory charged for one request and its response or, on a WebSocket, for all of them.
 #[derive(Debug)]
 pub(crate) struct Exchange {
-    /// Bytes of a request that are read whatever else its client holds.
+    /// The request size that is always accepted, even if the client has exhausted its memory budget.
     small_bytes: usize,
-    held: Mutex<Held>,
+    held: Mutex<ExchangeMemory>,
 }
 
 #[derive(Debug)]
-struct Held {
-    /// Bytes that no call has taken over yet.
-    request: Share,
-    /// Bytes of answers that are not written yet.
-    answers: Share,
+struct ExchangeMemory {
+    /// The request bytes that have not been handed to a call yet.
+    request: Reservation,
+    /// The response bytes that have not been written yet.
+    responses: Reservation,
 }
 
 impl Exchange {
     pub(super) fn new(client: &Client, small_bytes: usize) -> Arc<Self> {
-        let held = Held { request: client.hold(Budget::Requests), answers: client.hold(Budget::Answers) };
+        let held = ExchangeMemory { request: client.hold(Budget::Requests), responses: client.hold(Budget::Responses) };
         Arc::new(Self { small_bytes, held: Mutex::new(held) })
     }
 
-    /// Bytes were read, or made of those.
+    /// Charges request bytes that were read or were produced by decoding.
     ///
     /// # Errors
-    /// They are of a large request, and the client has its share of memory.
+    /// Returns an error if they belong to a large request and the client has exhausted its memory budget.
     pub(crate) fn received(&self, bytes: usize) -> io::Result<()> {
         let mut held = self.held.lock();
         let fits = held.request.grow(bytes);
         if fits || held.request.amount() <= self.small_bytes { Ok(()) } else { Err(io::ErrorKind::OutOfMemory.into()) }
     }
 
-    /// The bytes that were read so far, for the call that they are of.
-    pub(super) fn take_request(&self) -> Share {
+    /// Hands the reservation for the bytes that were read so far to their call.
+    pub(super) fn take_request(&self) -> Reservation {
         let mut held = self.held.lock();
         let next = held.request.client().hold(Budget::Requests);
         std::mem::replace(&mut held.request, next)
     }
 
-    /// So many bytes of answers to a client are to be written.
-    pub(super) fn owe(&self, client: &Client, bytes: usize) {
+    /// Charges a client for response bytes that are about to be written.
+    pub(super) fn charge_response(&self, client: &Client, bytes: usize) {
         let mut held = self.held.lock();
-        if held.answers.client().id() != client.id() {
-            held.answers = client.hold(Budget::Answers);
+        if held.responses.client().id() != client.id() {
+            held.responses = client.hold(Budget::Responses);
         }
-        held.answers.grow(bytes);
+        held.responses.grow(bytes);
     }
 
-    /// Bytes of answers were written, or need not be: they went shorter.
-    pub(crate) fn settle(&self, bytes: usize) {
-        self.held.lock().answers.shrink(bytes);
+    /// Releases response bytes that were written, or that were saved by compression or re-encoding.
+    pub(crate) fn release_response(&self, bytes: usize) {
+        self.held.lock().responses.shrink(bytes);
     }
 
-    /// How long the other end may take nothing of its answers.
+    /// Returns the time for which the peer may leave its responses unread.
     pub(super) fn stall_time_max(&self) -> Duration {
-        if self.held.lock().answers.client().is_in_its_own_way() { STALL_TIME_MAX_IN_THE_WAY } else { STALL_TIME_MAX }
+        if self.held.lock().responses.client().is_blocked_by_unread_responses() {
+            STALL_TIME_MAX_WHILE_BLOCKING
+        } else {
+            STALL_TIME_MAX
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Identity`]: whom a request is counted for: the one with its key, or else with the address that it comes from.
+//! Attributes a request to a client, by its API key or else by its IP address.
 use super::ClientId;
 use alloy_primitives::{B256, keccak256};
 use hyper::{HeaderMap, Uri, header::AUTHORIZATION};
@@ -7,28 +7,28 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-/// How clients are told apart.
+/// The API keys and trusted proxies with which clients are identified.
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
-    /// By hash: looking one up tells nothing of the others by the time it takes.
+    /// The index of each key, by hash. Hashing prevents the lookup time from leaking information about the keys.
     keys: BTreeMap<B256, usize>,
     proxies: Vec<IpAddr>,
 }
 
-/// A request names a key that is none.
+/// The error for a request with an unknown API key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct UnknownKey;
 
 impl Identity {
-    /// `proxies` are believed whom they speak for.
+    /// Creates the rules. The `X-Forwarded-For` header is trusted only from `proxies`.
     pub(crate) fn new(keys: &[String], proxies: &[IpAddr]) -> Self {
         Self { keys: keys.iter().map(keccak256).zip(0..).collect(), proxies: proxies.to_vec() }
     }
 
-    /// Whom a request from this address is for.
+    /// Identifies the client of a request from `address`.
     ///
     /// # Errors
-    /// Keys are in use, and the request names another.
+    /// Returns an error if API keys are configured and the request has an unknown key.
     pub(crate) fn client(&self, uri: &Uri, headers: &HeaderMap, address: IpAddr) -> Result<ClientId, UnknownKey> {
         match key(uri, headers) {
             Some(key) if !self.keys.is_empty() => {
@@ -38,24 +38,24 @@ impl Identity {
         }
     }
 
-    /// The last address on the way here that is no proxy of ours: what stands before it, anybody can write.
+    /// Returns the last address in the forwarding chain that is not a trusted proxy. Earlier addresses can be forged.
     fn origin(&self, headers: &HeaderMap, address: IpAddr) -> IpAddr {
         if !self.proxies.contains(&address) {
             return address;
         }
         let lines = headers.get_all("x-forwarded-for").iter().filter_map(|line| line.to_str().ok());
-        let way: Vec<&str> = lines.flat_map(|line| line.split(',')).map(str::trim).collect();
-        way.into_iter().rev().map_while(parse).find(|next| !self.proxies.contains(next)).unwrap_or(address)
+        let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).map(str::trim).collect();
+        hops.into_iter().rev().map_while(parse).find(|next| !self.proxies.contains(next)).unwrap_or(address)
     }
 }
 
-/// `Authorization: Bearer KEY`, or `http://host/KEY` for programs that take nothing but a URL.
+/// Extracts the API key from `Authorization: Bearer KEY`, or from `http://host/KEY` for clients that only accept a URL.
 fn key<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
     bearer.or_else(|| uri.path().strip_prefix('/').filter(|key| !key.is_empty()))
 }
 
-/// Some proxies write the port, too.
+/// Parses a forwarded address. Some proxies include the port.
 fn parse(text: &str) -> Option<IpAddr> {
     let address = text.parse().ok().or_else(|| text.parse::<SocketAddr>().ok().map(|address| address.ip()));
     address.map(|address: IpAddr| address.to_canonical())
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_counts_before_the_address() {
+    fn api_key_takes_precedence_over_address() {
         let identity = Identity::new(&["first-key".into(), "second-key".into()], &[]);
         let client = |path: &'static str, lines: &[(&'static str, &str)]| {
             identity.client(&Uri::from_static(path), &headers(lines), address("192.0.2.1"))
@@ -91,13 +91,13 @@ mod tests {
     }
 
     #[test]
-    fn without_keys_any_path_is_good() {
+    fn accepts_any_path_without_keys() {
         let client = Identity::default().client(&Uri::from_static("/rpc"), &HeaderMap::new(), address("192.0.2.1"));
         assert_eq!(client, Ok(address("192.0.2.1").into()));
     }
 
     #[test]
-    fn only_proxies_are_believed_whom_they_speak_for() {
+    fn trusts_forwarded_header_only_from_proxies() {
         let identity = Identity::new(&[], &[address("127.0.0.1"), address("10.0.0.1")]);
         let client = |from: &str, lines: &[&str]| {
             let lines: Vec<_> = lines.iter().map(|line| ("x-forwarded-for", *line)).collect();

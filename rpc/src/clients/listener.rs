@@ -1,9 +1,9 @@
-//! Accepts sockets and serves HTTP on them: 1.1 with WebSockets, and 2, which a client begins with or TLS agrees on.
+//! Accepts sockets and serves HTTP/1.1, WebSocket and HTTP/2 on them. HTTP/2 is selected by prior knowledge or by ALPN.
 use super::{
     Clients, Connection,
     connection::STREAMS_MAX,
     socket::Socket,
-    stream::{Delivery, Download, SWEEP_PERIOD, Streams, Upload},
+    stream::{Delivery, RequestBody, ResponseBody, SWEEP_PERIOD, StreamExecutor},
 };
 use hyper::{
     Request, Response, Version,
@@ -30,28 +30,32 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
 use tower::{Service, ServiceExt};
 
-/// Files at the end of the process's limit that no client gets: with them the database opens its next log.
+/// The number of file descriptors that clients can never use, so that the database can always open its next log file.
 const FILES_RESERVED: u64 = 64;
-/// Pause after a socket that could not be accepted.
+/// The delay after a failed `accept`.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// Time for the head of a request, and for both sides to agree on a cipher.
+/// The timeout for reading request headers and for the TLS handshake.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(30);
-/// Bytes of a request's head, and of what waits in between while a body comes or an answer goes.
+/// The maximum size of the request headers, and of the buffers for request and response bodies, in bytes.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of the head of a request over HTTP/2, of which a connection has several.
+/// The maximum size of the headers of one HTTP/2 stream, in bytes. A connection has several streams.
 const STREAM_HEAD_BYTES_MAX: u32 = 8 * 1024;
-/// jsonrpsee makes room for so much of a body as soon as the head names its length.
+/// The number of body bytes that jsonrpsee preallocates as soon as it sees `Content-Length`.
 const BODY_BYTES_AHEAD: u64 = 16 * 1024;
-/// When the server stops, a connection ends after this time without a byte or a call.
-const GOODBYE_TIME_MAX: Duration = Duration::from_secs(1);
+/// The idle time after which a connection is closed during shutdown.
+const SHUTDOWN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Bytes of an answer that the system keeps before they are on their way: by itself it takes megabytes for who does not read.
+/// The maximum number of unsent bytes in the kernel's buffer. By default, it buffers megabytes for a peer that does not
+/// read.
+#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 
-/// How the next socket is enciphered, if at all: a certificate can be renewed while the server runs.
-pub(crate) type Encryption = Box<dyn Fn() -> Option<Arc<ServerConfig>> + Send + Sync>;
+/// A function that returns the TLS configuration for the next socket, if any. It allows certificates to be renewed at
+/// run time.
+pub(crate) type TlsConfigSource = Box<dyn Fn() -> Option<Arc<ServerConfig>> + Send + Sync>;
 
-/// Serves pages until `stop`, then waits for requests under way. `service` makes one service for each socket.
+/// Serves plain HTTP until `stop` completes, then waits for in-flight requests. `service` creates one service per
+/// socket.
 pub async fn serve_pages<S, B>(
     listener: TcpListener,
     clients: Clients,
@@ -64,20 +68,21 @@ pub async fn serve_pages<S, B>(
     let (stopping, server) = stop_channel();
     let stopped = async {
         stop.await;
-        // An error says that it has stopped already.
+        // An error only means that the server has already stopped.
         let _ = server.stop();
         server.stopped().await;
     };
     tokio::join!(serve_http(listener, clients, service, Box::new(|| None), stopping), stopped);
 }
 
-/// Serves until `stop`; who holds the other end knows when all requests are answered. Every request carries its
-/// [`Connection`] and its [`Exchange`](super::Exchange) as extensions.
+/// Serves HTTP until `stop` is triggered. Its server handle reports when all requests have completed.
+///
+/// Every request carries its [`Connection`] and its [`Exchange`](super::Exchange) as extensions.
 pub(crate) async fn serve_http<S, B>(
     listener: TcpListener,
     clients: Clients,
     service: impl Fn() -> S,
-    encryption: Encryption,
+    tls: TlsConfigSource,
     stop: StopHandle,
 ) where
     S: Service<Request<HttpBody>, Response = Response<B>, Error: Into<BoxError>, Future: Send> + Clone + Send + 'static,
@@ -103,13 +108,13 @@ pub(crate) async fn serve_http<S, B>(
             Ok((stream, Some(connection))) => {
                 let socket = Socket { stream, connection, clients: clients.clone() };
                 let client = socket.connection.client.clone();
-                tokio::spawn(client.step_by_step(serve_socket(socket, service(), encryption(), stop.clone())));
+                tokio::spawn(client.schedule(serve_socket(socket, service(), tls(), stop.clone())));
             }
-            Ok((_, None)) => counter!("pervade_rpc_connections_refused_total", "reason" => "share").increment(1),
+            Ok((_, None)) => counter!("pervade_rpc_connections_rejected_total", "reason" => "share").increment(1),
             Err(error) => {
-                // Out of files, as a rule. Clients have to give theirs back before storage needs one.
-                tracing::debug!(%error, "a connection was not accepted");
-                counter!("pervade_rpc_connections_refused_total", "reason" => "files").increment(1);
+                // The usual cause is a lack of file descriptors. Close a client connection before storage needs one.
+                tracing::debug!(%error, "failed to accept connection");
+                counter!("pervade_rpc_connections_rejected_total", "reason" => "files").increment(1);
                 clients.shed();
                 sleep(ACCEPT_PAUSE).await;
             }
@@ -117,28 +122,35 @@ pub(crate) async fn serve_http<S, B>(
     }
 }
 
-/// The system gives the lowest number that is free: a high one says that files run short, whoever has them.
+/// Fails if file descriptors are running out. The OS assigns the lowest free descriptor, so a high number means that
+/// few are left.
 fn check_files(stream: &TcpStream) -> io::Result<()> {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let number = u64::try_from(stream.as_raw_fd()).unwrap_or(u64::MAX);
-    if number.saturating_add(FILES_RESERVED) < limit { Ok(()) } else { Err(io::Error::other("files run short")) }
+    if number.saturating_add(FILES_RESERVED) < limit {
+        Ok(())
+    } else {
+        Err(io::Error::other("too few file descriptors left"))
+    }
 }
 
 fn set_options(stream: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);
-    socket.set_tcp_nodelay(true)?;
-    socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
+    // `socket2` exposes `TCP_NOTSENT_LOWAT` only on Linux. Elsewhere, the default send buffer size is the limit.
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+    socket.set_tcp_nodelay(true)
 }
 
-/// Serves what comes over a socket, once it is deciphered if the server has a certificate.
-async fn serve_socket<S, B>(socket: Socket, service: S, encryption: Option<Arc<ServerConfig>>, stop: StopHandle)
+/// Serves one socket, after a TLS handshake if TLS is enabled.
+async fn serve_socket<S, B>(socket: Socket, service: S, tls: Option<Arc<ServerConfig>>, stop: StopHandle)
 where
     S: Service<Request<HttpBody>, Response = Response<B>, Error: Into<BoxError>, Future: Send> + Clone + Send + 'static,
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static,
 {
     let connection = socket.connection.clone();
-    let ended = match encryption {
-        _ if set_options(&socket.stream).is_err() => Err("the other end has gone".into()),
+    let ended = match tls {
+        _ if set_options(&socket.stream).is_err() => Err("peer disconnected".into()),
         None => serve_stream(socket, connection, service, stop).await,
         Some(settings) => {
             let accepted = tokio::select! {
@@ -153,7 +165,7 @@ where
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection ended early");
+        tracing::debug!(%error, "connection closed with an error");
     }
 }
 
@@ -169,9 +181,9 @@ where
 {
     let service = {
         let connection = connection.clone();
-        service_fn(move |request| answer(request, connection.clone(), service.clone()))
+        service_fn(move |request| handle_request(request, connection.clone(), service.clone()))
     };
-    let mut http = auto::Builder::new(Streams(connection.client.clone()));
+    let mut http = auto::Builder::new(StreamExecutor(connection.client.clone()));
     http.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIME_MAX).max_buf_size(BUFFER_BYTES_MAX);
     http.http2()
         .timer(TokioTimer::new())
@@ -186,43 +198,43 @@ where
     }
     tokio::select! {
         ended = &mut served => ended,
-        // Some wait for the other end to say goodbye, too.
-        () = silence(&connection) => Ok(()),
+        // A graceful shutdown can wait indefinitely for the peer to close its side.
+        () = wait_until_idle(&connection) => Ok(()),
     }
 }
 
-/// Ends when no call has been under way and no byte has moved for [`GOODBYE_TIME_MAX`].
-async fn silence(connection: &Connection) {
-    while connection.idle_since().is_none_or(|since| since.elapsed() < GOODBYE_TIME_MAX) {
+/// Completes when the connection has been idle for [`SHUTDOWN_IDLE_TIMEOUT`].
+async fn wait_until_idle(connection: &Connection) {
+    while connection.idle_since().is_none_or(|since| since.elapsed() < SHUTDOWN_IDLE_TIMEOUT) {
         sleep(SWEEP_PERIOD).await;
     }
 }
 
-/// One request, with the connection and what it is counted in as extensions.
-async fn answer<S, B>(
+/// Handles one request, after adding its connection and exchange as extensions.
+async fn handle_request<S, B>(
     request: Request<Incoming>,
     connection: Arc<Connection>,
     service: S,
-) -> Result<Response<Download<B>>, BoxError>
+) -> Result<Response<ResponseBody<B>>, BoxError>
 where
     S: Service<Request<HttpBody>, Response = Response<B>, Error: Into<BoxError>>,
 {
     let is_stream = request.version() == Version::HTTP_2;
-    let exchange = connection.begin_request(is_stream);
+    let exchange = connection.start_request(is_stream);
     let mut request = if is_stream {
         exchange.received(head_bytes(&request))?;
-        request.map(|body| HttpBody::new(Upload { body, exchange: exchange.clone() }))
+        request.map(|body| HttpBody::new(RequestBody { body, exchange: exchange.clone() }))
     } else {
         request.map(HttpBody::new)
     };
     request.extensions_mut().insert(connection.clone());
     request.extensions_mut().insert(exchange.clone());
     let response = service.oneshot(request).await.map_err(Into::<BoxError>::into)?;
-    let delivery = is_stream.then(|| Delivery::begin(connection, exchange));
-    Ok(response.map(|body| Download::new(body, delivery)))
+    let delivery = is_stream.then(|| Delivery::start(connection, exchange));
+    Ok(response.map(|body| ResponseBody::new(body, delivery)))
 }
 
-/// What a request takes before its body comes.
+/// Returns the memory that a request uses before its body arrives.
 fn head_bytes(request: &Request<Incoming>) -> usize {
     let fields = request.headers().iter().map(|(name, value)| name.as_str().len().saturating_add(value.len()));
     fields.sum::<usize>().saturating_add(request.body().size_hint().lower().min(BODY_BYTES_AHEAD) as usize)

@@ -1,41 +1,42 @@
-//! Who may hold how much of what all clients share.
+//! Shares the server's resources fairly among clients.
 //!
 //! ```text
-//!  TCP ─> listener ─ admit ─> Connection: one a socket ─> Exchange: one a request ─> Caller: who makes a call
-//!         (TLS)        │           ▲ when bytes move            ▲ how many                 │        │
-//!                      └ full: the idlest makes room                                    Budget    Turns
-//!                                                                       memory, waits, filters    processors
+//!  TCP ─> listener ─ admit ─> Connection (per socket) ─> Exchange (per request) ─> Caller (per call)
+//!         (TLS)        │           ▲ activity                 ▲ byte counts          │        │
+//!                      └ if full, close the idlest connection                     Budget    HeavyQueue
+//!                                                                memory, waits, filters     CPU time
 //! ```
 //!
-//! One rule for all that is shared: **a client may take one more while it holds fewer than are free.** Alone it gets half;
-//! of n clients that take what they can, each gets one part of n + 1, and one part is left for whoever comes next
-//! (Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998).
+//! One rule applies to every resource: **a client may take one more unit while it holds fewer than are free.** A single
+//! client can therefore take half. With n greedy clients, each gets 1/(n + 1), and the same amount stays free for the
+//! next client (Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998).
 //!
-//! What is short needs no share, only an order: [`Steps`].
+//! Short tasks need no budget. [`PollScheduler`] only decides their order.
 //!
-//! What a client has too much of is its own trouble: its idlest connection is closed for its next one, its calls wait until it
-//! takes the answers that it has, and who takes none is cut off.
+//! A client that exceeds its share affects only itself. A new connection closes its idlest one, its calls block until
+//! it reads its responses, and it is disconnected if it stops reading.
 mod budget;
 mod connection;
 mod exchange;
+mod heavy_queue;
 mod identity;
 mod listener;
+mod scheduler;
 mod socket;
-mod steps;
 mod stream;
-mod turns;
 
-pub(crate) use budget::{Budget, Client, Share};
-pub(crate) use connection::{CallUnderWay, Caller, Connection};
+pub(crate) use budget::{Budget, Client, Reservation};
+pub(crate) use connection::{CallGuard, Caller, Connection};
 pub(crate) use exchange::Exchange;
+pub(crate) use heavy_queue::HeavyQueue;
 pub(crate) use identity::{Identity, UnknownKey};
 pub(crate) use listener::serve_http;
 pub use listener::serve_pages;
-pub(crate) use turns::Turns;
 
 use crate::{RpcLimits, threads::threads};
-use budget::{Budgets, Held};
+use budget::{BudgetUsage, Budgets};
 use parking_lot::Mutex;
+use scheduler::PollScheduler;
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv6Addr},
@@ -45,28 +46,28 @@ use std::{
     },
     time::Duration,
 };
-use steps::Steps;
 
-/// The part of an IPv6 address that a subscriber chooses himself (RFC 6177): with all of it he is one client.
+/// The number of IPv6 address bits that a subscriber controls (RFC 6177). Addresses that differ only in them are one
+/// client.
 const IPV6_HOST_BITS: u32 = 64;
-/// Who takes nothing of his answers for so long is cut off.
+/// The time after which a client that does not read its responses is disconnected.
 const STALL_TIME_MAX: Duration = Duration::from_secs(10);
-/// The same, while other calls of the client wait for room.
-const STALL_TIME_MAX_IN_THE_WAY: Duration = Duration::from_millis(250);
+/// The shorter timeout that applies while the client's unread responses block its other calls.
+const STALL_TIME_MAX_WHILE_BLOCKING: Duration = Duration::from_millis(250);
 
-/// Whether a client that holds `own` may take one more while `free` are free.
+/// Returns whether a client that holds `own` units may take another while `free` units are free.
 const fn may_take(own: usize, free: usize) -> bool {
     own < free
 }
 
-/// Who a client is.
+/// The identity of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ClientId {
-    /// The node itself: a gateway inside it.
+    /// The node itself, such as its embedded gateway.
     Node,
-    /// Whoever comes from an address; of IPv6, from a network.
+    /// An IPv4 address or an IPv6 /64 network.
     Address(IpAddr),
-    /// Whoever has the key at this place of the list.
+    /// The holder of the API key with this index.
     Key(usize),
 }
 
@@ -79,56 +80,56 @@ impl From<IpAddr> for ClientId {
     }
 }
 
-/// The clients of a node's listeners. Clones share them.
+/// The registry of all clients of a node's listeners. Clones share the registry.
 #[derive(Debug, Clone)]
-pub struct Clients(Arc<Shared>);
+pub struct Clients(Arc<ClientRegistry>);
 
 #[derive(Debug)]
-struct Shared {
+struct ClientRegistry {
     connections_max: usize,
     idle_time_max: Duration,
     budgets: Budgets,
-    held: Held,
-    turns: Turns,
-    steps: Steps,
-    /// A call waits until its client takes answers.
-    starving: AtomicBool,
-    open: Mutex<Open>,
-    known: Mutex<BTreeMap<ClientId, Weak<Held>>>,
+    held: BudgetUsage,
+    heavy_queue: HeavyQueue,
+    scheduler: PollScheduler,
+    /// Whether a call is blocked until its client reads responses.
+    is_blocked: AtomicBool,
+    open: Mutex<OpenConnections>,
+    known: Mutex<BTreeMap<ClientId, Weak<BudgetUsage>>>,
 }
 
 #[derive(Debug, Default)]
-struct Open {
+struct OpenConnections {
     next_id: u64,
     connections: BTreeMap<u64, Arc<Connection>>,
 }
 
 impl Clients {
-    /// With nothing taken yet.
+    /// Creates an empty registry.
     pub fn new(limits: &RpcLimits) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(ClientRegistry {
             connections_max: limits.connections_max as usize,
             idle_time_max: limits.idle_time_max,
             budgets: Budgets::new(limits),
-            held: Held::default(),
-            turns: Turns::new(limits.heavy_running_max, limits.heavy_waiting_max),
-            steps: Steps::new(threads()),
-            starving: AtomicBool::default(),
+            held: BudgetUsage::default(),
+            heavy_queue: HeavyQueue::new(limits.heavy_running_max, limits.heavy_waiting_max),
+            scheduler: PollScheduler::new(threads()),
+            is_blocked: AtomicBool::default(),
             open: Mutex::default(),
             known: Mutex::default(),
         }))
     }
 
-    /// The queue for processors.
-    pub(crate) fn turns(&self) -> &Turns {
-        &self.0.turns
+    /// Returns the queue for heavy calls.
+    pub(crate) fn heavy_queue(&self) -> &HeavyQueue {
+        &self.0.heavy_queue
     }
 
-    /// The client of that name.
+    /// Returns the client with the given ID.
     pub(crate) fn client(&self, id: ClientId) -> Client {
         let mut known = self.0.known.lock();
         let held = known.get(&id).and_then(Weak::upgrade).unwrap_or_else(|| {
-            // Whoever holds nothing needs no entry.
+            // Remove the entries of clients that no longer hold anything.
             known.retain(|_, held| held.strong_count() > 0);
             let held = Arc::default();
             known.insert(id, Arc::downgrade(&held));
@@ -137,16 +138,16 @@ impl Clients {
         Client::new(id, held, self.clone())
     }
 
-    /// A place for a new socket. If its client has its share, or nothing is free, the idlest connection of this client,
-    /// or else of the largest, makes room. `None`: none of them is idle.
+    /// Admits a new socket. If its client is at its limit, closes the idlest connection of that client or, if it has
+    /// none, of the largest client. Returns `None` if there is no idle connection to close.
     fn admit(&self, address: IpAddr) -> Option<Arc<Connection>> {
         let id = ClientId::from(address);
         let client = self.client(id);
         let mut open = self.0.open.lock();
         let own = open.held_by(id);
         if !may_take(own, self.0.connections_max.saturating_sub(open.connections.len())) {
-            let payer = if own > 0 { id } else { open.largest()? };
-            open.close_idlest(payer)?;
+            let victim = if own > 0 { id } else { open.largest()? };
+            open.close_idlest(victim)?;
         }
         open.next_id = open.next_id.wrapping_add(1);
         let number = open.next_id;
@@ -155,7 +156,7 @@ impl Clients {
         Some(connection)
     }
 
-    /// Closes the idlest connection of the largest client: the process runs out of files, whoever took them.
+    /// Closes the idlest connection of the largest client, because the process is running out of file descriptors.
     fn shed(&self) {
         let mut open = self.0.open.lock();
         if let Some(client) = open.largest() {
@@ -163,37 +164,37 @@ impl Clients {
         }
     }
 
-    /// Closes what was idle for too long, and who does not take his answers.
+    /// Closes the connections that have been idle for too long or are not reading their responses.
     fn sweep(&self) {
         let connections: Vec<_> = self.0.open.lock().connections.values().cloned().collect();
         for connection in connections {
             let is_idle = connection.idle_since().is_some_and(|since| since.elapsed() >= self.0.idle_time_max);
             if is_idle || connection.is_stuck() {
                 connection.close();
-                self.leave(&connection);
+                self.remove(&connection);
             }
         }
     }
 
-    /// Some client took answers: its next call may have room.
-    fn answers_taken(&self) {
-        if self.0.starving.swap(false, Ordering::Relaxed) {
-            self.0.turns.look_again();
+    /// Rechecks blocked calls after a client has read responses.
+    fn on_responses_read(&self) {
+        if self.0.is_blocked.swap(false, Ordering::Relaxed) {
+            self.0.heavy_queue.recheck();
         }
     }
 
-    /// The socket is closed.
-    fn leave(&self, connection: &Connection) {
+    /// Removes a closed connection.
+    fn remove(&self, connection: &Connection) {
         self.0.open.lock().connections.remove(&connection.id);
     }
 }
 
-impl Open {
+impl OpenConnections {
     fn held_by(&self, client: ClientId) -> usize {
         self.connections.values().filter(|connection| connection.client.id() == client).count()
     }
 
-    /// The client with the most connections.
+    /// Returns the client with the most connections.
     fn largest(&self) -> Option<ClientId> {
         let mut held = BTreeMap::<ClientId, usize>::new();
         for connection in self.connections.values() {
@@ -202,7 +203,7 @@ impl Open {
         held.into_iter().max_by_key(|(_, count)| *count).map(|(client, _)| client)
     }
 
-    /// Closes the connection of a client that is idle for longest, if one is idle.
+    /// Closes the client's connection that has been idle the longest, if any is idle.
     fn close_idlest(&mut self, client: ClientId) -> Option<()> {
         let own = self.connections.iter().filter(|(_, connection)| connection.client.id() == client);
         let idle = own.filter_map(|(id, connection)| Some((connection.idle_since()?, *id)));
@@ -229,19 +230,19 @@ mod tests {
     }
 
     #[test]
-    fn a_client_alone_gets_half_and_leaves_room_for_each_that_comes() {
+    fn each_client_gets_half_of_the_free_connections() {
         let clients = clients(1_000);
-        for (client, share) in [(1, 500), (2, 250), (3, 125)] {
+        for (client, reservation) in [(1, 500), (2, 250), (3, 125)] {
             for _ in 0..600 {
                 clients.admit(address(client)).unwrap();
             }
-            assert_eq!(open(&clients, client), share);
+            assert_eq!(open(&clients, client), reservation);
         }
         assert_eq!(open(&clients, 1), 500);
     }
 
     #[test]
-    fn a_new_connection_takes_the_place_of_the_idlest_of_its_client() {
+    fn new_connection_evicts_idlest_of_same_client() {
         let clients = clients(4);
         let (first, second) = (clients.admit(address(1)).unwrap(), clients.admit(address(1)).unwrap());
         let other = clients.admit(address(2)).unwrap();
@@ -251,11 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_at_work_is_never_closed_for_another() {
+    fn busy_connection_is_never_evicted() {
         let clients = clients(2);
         let connection = clients.admit(address(1)).unwrap();
-        let exchange = connection.begin_request(false);
-        let call = Caller::new(connection.client.clone(), connection.clone(), exchange).begin();
+        let exchange = connection.start_request(false);
+        let call = Caller::new(connection.client.clone(), connection.clone(), exchange).start_call();
         assert!(clients.admit(address(1)).is_none());
         drop(call);
         assert!(clients.admit(address(1)).is_some());
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn when_nothing_is_free_the_largest_client_makes_room() {
+    fn evicts_from_largest_client_when_full() {
         let clients = clients(3);
         for client in [1, 2] {
             clients.admit(address(client)).unwrap();
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv6_is_one_client() {
+    fn ipv6_network_counts_as_one_client() {
         let id = |text: &str| ClientId::from(text.parse::<IpAddr>().unwrap());
         assert_eq!(id("2001:db8:1:2::1"), id("2001:db8:1:2:ffff::9"));
         assert_ne!(id("2001:db8:1:2::1"), id("2001:db8:1:3::1"));

@@ -1,4 +1,4 @@
-//! [`Socket`]: a TCP stream that tells its [`Connection`] of every byte, and ends when that is closed.
+//! A TCP stream that reports its traffic to its [`Connection`], and fails once that connection is closed.
 use super::{Clients, Connection};
 use std::{
     io::{self, IoSlice},
@@ -11,7 +11,7 @@ use tokio::{
     net::TcpStream,
 };
 
-/// The only owner of a client's file: while it lives, the connection is counted.
+/// The sole owner of a client's file descriptor. The connection is counted until this value is dropped.
 pub(super) struct Socket {
     pub(super) stream: TcpStream,
     pub(super) connection: Arc<Connection>,
@@ -20,7 +20,7 @@ pub(super) struct Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        self.clients.leave(&self.connection);
+        self.clients.remove(&self.connection);
     }
 }
 

@@ -1,9 +1,9 @@
-//! Requests over HTTP/2, where many share a socket: each is counted by itself, since nobody can tell from the socket's bytes whose
-//! they are.
+//! Accounts for HTTP/2 requests. Many streams share a socket, so each is tracked separately instead of by the socket's
+//! byte counts.
 //!
 //! ```text
-//!  Streams: a task for each request ─> service ─> Download: pieces of the answer, each when the one before is written
-//!     └ ends the task, which resets the stream, if nobody takes a piece
+//!  StreamExecutor: one task per request ─> service ─> ResponseBody: sends a chunk after the previous one is written
+//!     └ ends the task, which resets the stream, if the client stops reading
 //! ```
 use super::{Client, Connection, Exchange};
 use hyper::{
@@ -21,48 +21,49 @@ use std::{
 };
 use tokio::{sync::oneshot, task_local, time::sleep};
 
-/// How often those are looked for that are idle, or do not take their answers.
+/// The interval between checks for connections that are idle or are not reading their responses.
 pub(super) const SWEEP_PERIOD: Duration = Duration::from_millis(250);
 
-/// Bytes of an answer that are on their way at a time: one frame.
-const PIECE_BYTES: usize = 16 * 1024;
+/// The number of response bytes that are in flight at a time, which is one HTTP/2 frame.
+const CHUNK_BYTES: usize = 16 * 1024;
 
 task_local! {
-    /// The answer of the request that a task is for, from when it is there.
+    /// The response of the current task's request, once it exists.
     static DELIVERY: OnceCell<Arc<Delivery>>;
 }
 
-/// Runs requests, each in a task that ends early if nobody takes its answer. The others of the connection go on.
+/// An executor that runs each request in a task, and ends that task if the client does not read the response. Other
+/// streams are not affected.
 #[derive(Clone)]
-pub(super) struct Streams(pub(super) Client);
+pub(super) struct StreamExecutor(pub(super) Client);
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Streams {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
-        tokio::spawn(self.0.step_by_step(DELIVERY.scope(OnceCell::new(), async move {
+        tokio::spawn(self.0.schedule(DELIVERY.scope(OnceCell::new(), async move {
             tokio::select! {
-                // First what was taken while this task waited.
+                // Poll the stream first, because the client may have read data while this task was waiting.
                 biased;
                 () = stream => {}
-                () = stuck() => tracing::debug!("an answer over HTTP/2 was not taken"),
+                () = stuck() => tracing::debug!("resetting HTTP/2 stream with an unread response"),
             }
         })));
     }
 }
 
-/// Ends when nobody takes the answer of this task.
+/// Completes when the client has stopped reading this task's response.
 async fn stuck() {
     while !DELIVERY.with(|delivery| delivery.get().is_some_and(|delivery| delivery.is_stuck())) {
         sleep(SWEEP_PERIOD).await;
     }
 }
 
-/// The body of a request.
-pub(super) struct Upload {
+/// A request body that charges its bytes to an exchange.
+pub(super) struct RequestBody {
     pub(super) body: Incoming,
     pub(super) exchange: Arc<Exchange>,
 }
 
-impl Body for Upload {
+impl Body for RequestBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -81,27 +82,28 @@ impl Body for Upload {
     }
 }
 
-/// An answer on its way: from when it is there until its last byte is written.
+/// A response that is being sent, until its last byte is written.
 pub(super) struct Delivery {
     connection: Arc<Connection>,
     exchange: Arc<Exchange>,
-    /// When the last piece was given to the connection.
-    given: Mutex<Instant>,
+    /// The time at which the last chunk was handed to the connection.
+    last_sent: Mutex<Instant>,
 }
 
 impl Delivery {
-    pub(super) fn begin(connection: Arc<Connection>, exchange: Arc<Exchange>) -> Arc<Self> {
-        connection.begin_delivery();
-        let delivery = Arc::new(Self { connection, exchange, given: Mutex::new(Instant::now()) });
-        // Outside of a task for a request (in tests) nobody looks.
+    pub(super) fn start(connection: Arc<Connection>, exchange: Arc<Exchange>) -> Arc<Self> {
+        connection.start_delivery();
+        let delivery = Arc::new(Self { connection, exchange, last_sent: Mutex::new(Instant::now()) });
+        // Outside a request task, as in tests, nothing monitors the delivery.
         let _ = DELIVERY.try_with(|own| own.set(delivery.clone()));
         delivery
     }
 
-    /// Whether a piece waits for too long. Answers on one connection are written in turn: each has its time.
+    /// Returns whether a chunk has waited too long. Responses on one connection are interleaved, so the timeout grows
+    /// with their number.
     fn is_stuck(&self) -> bool {
         let time_max = self.exchange.stall_time_max().saturating_mul(self.connection.deliveries());
-        self.given.lock().elapsed() >= time_max
+        self.last_sent.lock().elapsed() >= time_max
     }
 }
 
@@ -111,68 +113,68 @@ impl Drop for Delivery {
     }
 }
 
-/// The body of an answer. Over HTTP/2 it goes in pieces; all of it must be in memory.
-pub(super) struct Download<B> {
+/// A response body, which must be fully in memory. Over HTTP/2, it is sent in chunks.
+pub(super) struct ResponseBody<B> {
     body: B,
-    /// `None` with HTTP/1, where the socket counts.
+    /// The delivery, or `None` with HTTP/1, where the socket counts the bytes.
     delivery: Option<Arc<Delivery>>,
-    /// What the body gave and the connection did not get yet.
+    /// The bytes that were taken from the body but not yet handed to the connection.
     rest: Bytes,
-    /// Length of the piece that the connection has, and the end of its being written.
-    piece: Option<(usize, oneshot::Receiver<()>)>,
+    /// The length of the chunk in flight, and a receiver that completes when it has been written.
+    chunk: Option<(usize, oneshot::Receiver<()>)>,
 }
 
-impl<B> Download<B> {
+impl<B> ResponseBody<B> {
     pub(super) fn new(body: B, delivery: Option<Arc<Delivery>>) -> Self {
-        Self { body, delivery, rest: Bytes::new(), piece: None }
+        Self { body, delivery, rest: Bytes::new(), chunk: None }
     }
 }
 
-/// Bytes that the connection has, until it has written them. They are a copy, so that a full socket does not keep the whole answer in
-/// memory when its stream is reset.
-struct Piece {
+/// A chunk that the connection holds until it is written. It is a copy, so that a blocked socket does not keep the
+/// whole response in memory after its stream is reset.
+struct Chunk {
     bytes: Vec<u8>,
     _written: oneshot::Sender<()>,
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for Chunk {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Download<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for ResponseBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
-        let Self { body, delivery, rest, piece } = &mut *self;
+        let Self { body, delivery, rest, chunk } = &mut *self;
         let Some(delivery) = delivery else { return Pin::new(body).poll_frame(context) };
-        if let Some((bytes, written)) = piece {
-            // Nothing is sent: the other end is dropped with the piece.
+        if let Some((bytes, written)) = chunk {
+            // No value is ever sent. The sender is dropped together with the chunk.
             let _ = ready!(Pin::new(written).poll(context));
-            delivery.exchange.settle(*bytes);
-            *piece = None;
+            delivery.exchange.release_response(*bytes);
+            *chunk = None;
         }
         while rest.is_empty() {
             let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(context)?) else { return Poll::Ready(None) };
-            // An answer has no trailers.
+            // Responses have no trailers.
             *rest = frame.into_data().unwrap_or_default();
         }
-        let bytes = rest.split_to(rest.len().min(PIECE_BYTES)).to_vec();
+        let bytes = rest.split_to(rest.len().min(CHUNK_BYTES)).to_vec();
         let (sender, written) = oneshot::channel();
-        *piece = Some((bytes.len(), written));
-        *delivery.given.lock() = Instant::now();
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Piece { bytes, _written: sender })))))
+        *chunk = Some((bytes.len(), written));
+        *delivery.last_sent.lock() = Instant::now();
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Chunk { bytes, _written: sender })))))
     }
 
-    /// For the head of the answer: right until the first piece is taken.
+    /// Returns the size for the response headers. It is accurate only until the first chunk is taken.
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
     }
 
     fn is_end_stream(&self) -> bool {
-        self.piece.is_none() && self.rest.is_empty() && self.body.is_end_stream()
+        self.chunk.is_none() && self.rest.is_empty() && self.body.is_end_stream()
     }
 }
 
@@ -184,20 +186,20 @@ mod tests {
     use http_body_util::{BodyExt, Full};
 
     #[test]
-    fn a_piece_goes_when_the_one_before_is_written() {
+    fn sends_next_chunk_after_previous_is_written() {
         let connection = Clients::new(&RpcLimits::default()).admit([127, 0, 0, 1].into()).unwrap();
-        let exchange = connection.begin_request(true);
-        let body = Full::new(Bytes::from(vec![7; PIECE_BYTES + 1]));
-        let mut answer = Download::new(body, Some(Delivery::begin(connection.clone(), exchange)));
+        let exchange = connection.start_request(true);
+        let body = Full::new(Bytes::from(vec![7; CHUNK_BYTES + 1]));
+        let mut response = ResponseBody::new(body, Some(Delivery::start(connection.clone(), exchange)));
         let mut next =
-            || answer.frame().now_or_never().map(|frame| frame.map(|frame| frame.unwrap().into_data().unwrap()));
-        for length in [PIECE_BYTES, 1] {
-            let piece = next().unwrap().unwrap();
-            assert_eq!(piece.len(), length);
-            assert_eq!(next(), None, "while {length} are written");
+            || response.frame().now_or_never().map(|frame| frame.map(|frame| frame.unwrap().into_data().unwrap()));
+        for length in [CHUNK_BYTES, 1] {
+            let chunk = next().unwrap().unwrap();
+            assert_eq!(chunk.len(), length);
+            assert_eq!(next(), None, "the chunk of {length} bytes is still being written");
         }
         assert_eq!((next(), connection.deliveries()), (Some(None), 1));
-        drop(answer);
+        drop(response);
         assert_eq!(connection.deliveries(), 0);
     }
 }

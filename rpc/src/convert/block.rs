@@ -1,27 +1,25 @@
-//! Blocks and headers.
-use super::{Place, Quantity, TransactionJson, transaction};
+//! Serializes blocks and headers.
+use super::{BlockLocation, Quantity, TransactionJson, transaction};
 use alloy_consensus::Header;
 use alloy_primitives::B256;
 use alloy_rlp::Encodable;
 use pervade_storage::RecoveredBlock;
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
-/// How a block's transactions are written.
+/// The format of a block's transaction list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Transactions {
-    /// Their hashes.
+    /// Only the transaction hashes.
     Hashes,
-    /// The transactions.
+    /// Full transaction objects.
     Full,
 }
 
-/// A block.
+/// The JSON form of a block.
 pub(crate) struct BlockJson<'a> {
-    /// The block.
     pub(crate) block: &'a RecoveredBlock,
-    /// How its transactions are written.
     pub(crate) transactions: Transactions,
-    /// Nobody pays for gas on its chain.
+    /// Whether gas is free on this chain.
     pub(crate) has_free_gas: bool,
 }
 
@@ -31,7 +29,7 @@ impl Serialize for BlockJson<'_> {
         let mut map = serializer.serialize_map(None)?;
         header(&mut map, self.block.header(), self.block.hash)?;
         map.serialize_entry("size", &Quantity(self.block.block.length() as u64))?;
-        map.serialize_entry("transactions", &Body(self))?;
+        map.serialize_entry("transactions", &TransactionList(self))?;
         let ommers: Vec<B256> = body.ommers.iter().map(Header::hash_slow).collect();
         map.serialize_entry("uncles", &ommers)?;
         if let Some(withdrawals) = &body.withdrawals {
@@ -41,9 +39,9 @@ impl Serialize for BlockJson<'_> {
     }
 }
 
-struct Body<'a>(&'a BlockJson<'a>);
+struct TransactionList<'a>(&'a BlockJson<'a>);
 
-impl Serialize for Body<'_> {
+impl Serialize for TransactionList<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let block = self.0.block;
         let transactions = block.block.body.transactions.iter();
@@ -53,14 +51,17 @@ impl Serialize for Body<'_> {
                 |((transaction, sender), index)| TransactionJson {
                     transaction,
                     sender: *sender,
-                    place: Some(Place { has_free_gas: self.0.has_free_gas, ..Place::of(block, index) }),
+                    location: Some(BlockLocation {
+                        has_free_gas: self.0.has_free_gas,
+                        ..BlockLocation::new(block, index)
+                    }),
                 },
             )),
         }
     }
 }
 
-/// An ommer: a block of which only the header is known.
+/// The JSON form of an ommer, for which only the header is known.
 pub(crate) struct OmmerJson<'a>(pub(crate) &'a Header);
 
 impl Serialize for OmmerJson<'_> {
@@ -75,11 +76,9 @@ impl Serialize for OmmerJson<'_> {
     }
 }
 
-/// A header, as `newHeads` announces it.
+/// The JSON form of a header in a `newHeads` notification.
 pub(crate) struct HeaderJson<'a> {
-    /// The header.
     pub(crate) header: &'a Header,
-    /// Its hash.
     pub(crate) hash: B256,
 }
 
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_of_later_forks_are_left_out_of_earlier_blocks() {
+    fn omits_fields_of_later_forks() {
         let block = block();
         let json =
             serde_json::to_value(BlockJson { block: &block, transactions: Transactions::Full, has_free_gas: false })
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ommer_has_no_transactions() {
+    fn ommer_has_no_transactions() {
         let json = serde_json::to_value(OmmerJson(&block().block.body.ommers[0])).unwrap();
         assert_eq!((json.get("transactions"), &json["uncles"]), (None, &json!([])));
     }

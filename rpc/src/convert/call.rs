@@ -1,4 +1,4 @@
-//! Call arguments: the transaction-like object and the overrides of state and block.
+//! Parses call arguments: the transaction object, the state overrides and the block overrides.
 use crate::{
     RpcError,
     limits::OVERRIDES_MAX,
@@ -14,7 +14,7 @@ use pervade_evm_ext::{AccountOverride, BlockOverrides, CallRequest, StateOverrid
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// The first argument of `eth_call` and its kin. Unknown fields are ignored, as geth ignores them.
+/// The first argument of `eth_call` and related methods. Unknown fields are ignored, as in geth.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CallArguments {
@@ -35,15 +35,15 @@ pub(crate) struct CallArguments {
     authorization_list: Option<Vec<SignedAuthorization>>,
 }
 
-/// What the call asks for.
+/// Converts the arguments to a call request.
 ///
 /// # Errors
-/// Fields that exclude each other, in geth's words.
+/// Returns geth's error message if mutually exclusive fields are set.
 pub(crate) fn call_request(arguments: CallArguments) -> Result<CallRequest, RpcError> {
-    let refuse = |reason: String| Err(RpcError::Execution { reason });
+    let reject = |reason: String| Err(RpcError::Execution { reason });
     let input = match (arguments.input, arguments.data) {
         (Some(input), Some(data)) if input != data => {
-            return refuse(
+            return reject(
                 r#"both "data" and "input" are set and not equal. Please use "input" to pass transaction call data"#
                     .into(),
             );
@@ -52,13 +52,13 @@ pub(crate) fn call_request(arguments: CallArguments) -> Result<CallRequest, RpcE
     };
     let (cap, tip) = (arguments.max_fee_per_gas, arguments.max_priority_fee_per_gas);
     if arguments.gas_price.is_some() && (cap.is_some() || tip.is_some()) {
-        return refuse("both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified".into());
+        return reject("both gasPrice and (maxFeePerGas or maxPriorityFeePerGas) specified".into());
     }
     if let (Some(cap), Some(tip)) = (cap, tip)
         && cap.0 < tip.0
         && cap.0 > 0
     {
-        return refuse(format!("maxFeePerGas ({}) < maxPriorityFeePerGas ({})", cap.0, tip.0));
+        return reject(format!("maxFeePerGas ({}) < maxPriorityFeePerGas ({})", cap.0, tip.0));
     }
     Ok(CallRequest {
         from: arguments.from.map(Into::into),
@@ -78,7 +78,7 @@ pub(crate) fn call_request(arguments: CallArguments) -> Result<CallRequest, RpcE
     })
 }
 
-/// One account of the state overrides.
+/// The state override of one account.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct AccountArguments {
@@ -93,10 +93,11 @@ pub(crate) struct AccountArguments {
 /// The state overrides of a call.
 pub(crate) type StateArguments = BTreeMap<Fixed<20>, AccountArguments>;
 
-/// How the call's state differs from the block's.
+/// Validates and converts state overrides.
 ///
 /// # Errors
-/// An account with both kinds of storage override, or more of them than [`OVERRIDES_MAX`].
+/// Returns an error if an account has both `state` and `stateDiff`, or if there are more than [`OVERRIDES_MAX`]
+/// accounts or slots.
 pub(crate) fn state_overrides(arguments: StateArguments) -> Result<StateOverrides, RpcError> {
     let exceeded = RpcError::LimitExceeded { what: "state overrides are", limit: OVERRIDES_MAX as u64 };
     if arguments.len() > OVERRIDES_MAX {
@@ -115,8 +116,8 @@ pub(crate) fn state_overrides(arguments: StateArguments) -> Result<StateOverride
             balance: account.balance.map(|n| n.0),
             nonce: account.nonce.map(|n| n.0),
             code: account.code.map(|d| d.0),
-            state: account.state.map(words),
-            state_diff: account.state_diff.map(words),
+            state: account.state.map(storage_slots),
+            state_diff: account.state_diff.map(storage_slots),
             move_precompile_to: account.move_precompile_to_address.map(Into::into),
         };
         overrides.insert(address, account);
@@ -124,11 +125,11 @@ pub(crate) fn state_overrides(arguments: StateArguments) -> Result<StateOverride
     Ok(overrides)
 }
 
-fn words(slots: BTreeMap<Fixed<32>, Fixed<32>>) -> BTreeMap<U256, U256> {
+fn storage_slots(slots: BTreeMap<Fixed<32>, Fixed<32>>) -> BTreeMap<U256, U256> {
     slots.into_iter().map(|(slot, value)| (U256::from_be_bytes(slot.0), U256::from_be_bytes(value.0))).collect()
 }
 
-/// The block overrides of a call, under geth's present and earlier names.
+/// The block overrides of a call. Both geth's current and its earlier field names are accepted.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BlockArguments {
@@ -149,10 +150,10 @@ pub(crate) struct BlockArguments {
 }
 
 impl BlockArguments {
-    /// Refuses what only a block of its own can have.
+    /// Rejects the overrides that apply only to a whole simulated block.
     ///
     /// # Errors
-    /// Which override it is, in geth's words.
+    /// Returns geth's error message, which names the override.
     pub(crate) fn for_call(self) -> Result<Self, RpcError> {
         let name = match (&self.beacon_root, &self.withdrawals) {
             (None, None) => return Ok(self),
@@ -164,7 +165,7 @@ impl BlockArguments {
     }
 }
 
-/// How the call's block differs from the one it is made on.
+/// Converts block overrides.
 pub(crate) fn block_overrides(arguments: BlockArguments) -> BlockOverrides {
     BlockOverrides {
         number: arguments.number.map(|n| n.0),
@@ -198,16 +199,16 @@ mod tests {
     }
 
     #[test]
-    fn prices_of_two_kinds_exclude_each_other() {
+    fn legacy_and_dynamic_fees_are_mutually_exclusive() {
         assert!(parse(r#"{"gasPrice":"0x1","maxFeePerGas":"0x1"}"#).is_err());
         assert!(parse(r#"{"maxFeePerGas":"0x1","maxPriorityFeePerGas":"0x2"}"#).is_err());
         assert!(parse(r#"{"maxFeePerGas":"0x2","maxPriorityFeePerGas":"0x2","type":"0x2","blobs":[]}"#).is_ok());
     }
 
     #[test]
-    fn malformed_fields_are_refused() {
-        for wrong in [r#"{"to":"0x1"}"#, r#"{"gas":5}"#, r#"{"value":"ten"}"#, r#"{"data":"0x1"}"#, "[1]", "\"0x\""] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+    fn rejects_malformed_fields() {
+        for invalid in [r#"{"to":"0x1"}"#, r#"{"gas":5}"#, r#"{"value":"ten"}"#, r#"{"data":"0x1"}"#, "[1]", "\"0x\""] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 

@@ -1,5 +1,6 @@
-//! Chain data as JSON, exactly as the OpenRPC document of Ethereum names it. The types here borrow what they write: a
-//! block or a receipt is served without being copied first.
+//! Converts between chain data and the JSON of Ethereum's OpenRPC specification.
+//!
+//! The output types borrow their data, so blocks and receipts are serialized without being copied.
 mod block;
 mod call;
 mod log;
@@ -20,26 +21,26 @@ use alloy_consensus::Transaction as _;
 use alloy_primitives::B256;
 use pervade_storage::{RecoveredBlock, Transaction};
 
-/// Where a transaction stands.
+/// The location of a transaction in a block, with the block's fields that its JSON needs.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
-    /// Hash of its block.
+pub(crate) struct BlockLocation {
+    /// The block hash.
     pub(crate) block_hash: B256,
-    /// Number of its block.
+    /// The block number.
     pub(crate) block_number: u64,
-    /// Unix seconds of its block.
+    /// The block's timestamp, in Unix seconds.
     pub(crate) timestamp: u64,
-    /// Base fee of its block.
+    /// The block's base fee.
     pub(crate) base_fee: Option<u64>,
-    /// Nobody pays for gas, whatever transactions offer.
+    /// Whether gas is free, regardless of the fees that transactions offer.
     pub(crate) has_free_gas: bool,
-    /// Position in its block.
+    /// The transaction's index in the block.
     pub(crate) index: u64,
 }
 
-impl Place {
-    /// The place of the transaction at `index` of `block`, on a chain where gas has a price.
-    pub(crate) fn of(block: &RecoveredBlock, index: u64) -> Self {
+impl BlockLocation {
+    /// Returns the location of the transaction at `index` in `block`, assuming that gas is not free.
+    pub(crate) fn new(block: &RecoveredBlock, index: u64) -> Self {
         let header = block.header();
         Self {
             block_hash: block.hash,
@@ -51,7 +52,7 @@ impl Place {
         }
     }
 
-    /// What a transaction pays here, wei per gas.
+    /// Returns the effective gas price of a transaction in this block, in wei.
     pub(crate) fn gas_price(&self, transaction: &Transaction) -> u128 {
         if self.has_free_gas { 0 } else { transaction.effective_gas_price(self.base_fee) }
     }

@@ -1,4 +1,4 @@
-//! Merkle proofs (EIP-1186).
+//! Serializes Merkle proofs (EIP-1186).
 use super::Quantity;
 use crate::params::Slot;
 use alloy_primitives::{Bytes, KECCAK256_EMPTY, U256};
@@ -6,11 +6,11 @@ use alloy_trie::EMPTY_ROOT_HASH;
 use pervade_storage::AccountProof;
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
-/// Proof of an account and of the slots that were asked for.
+/// The JSON form of the proof of an account and its requested slots.
 pub(crate) struct ProofJson<'a> {
-    /// The proof; its slots are in the order of `slots`.
+    /// The proof, whose slots are in the same order as `slots`.
     pub(crate) proof: &'a AccountProof,
-    /// As they were asked for.
+    /// The slots as they were requested.
     pub(crate) slots: &'a [Slot],
 }
 
@@ -43,7 +43,7 @@ struct SlotJson<'a> {
 impl Serialize for SlotJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(3))?;
-        // A key given as a whole word is answered as one, any other as a quantity.
+        // Echo a full 32-byte key in the same form, and any other key as a quantity.
         if self.slot.full {
             map.serialize_entry("key", &super::Hex256(self.slot.value))?;
         } else {

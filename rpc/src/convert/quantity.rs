@@ -1,14 +1,14 @@
-//! Numbers as JSON strings.
+//! Serializes numbers as hex strings.
 use alloy_primitives::U256;
 use serde::{Serialize, Serializer};
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
-/// A quantity: `0x`, then hex digits without leading zeros. Written from a buffer on the stack.
+/// A quantity, which is `0x` followed by hex digits without leading zeros. Serializing it does not allocate.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Quantity<T>(pub(crate) T);
 
-/// A 256-bit word with all its digits, as storage values are served.
+/// A 256-bit value with all 64 digits, as used for storage values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Hex256(pub(crate) U256);
 
@@ -29,7 +29,7 @@ fn write<S: Serializer, const N: usize>(bytes: [u8; N], trim: bool, serializer: 
         text[2] = b'0';
         length = 3;
     }
-    // Only ASCII was written.
+    // The buffer contains only ASCII.
     serializer.serialize_str(std::str::from_utf8(&text[..length]).unwrap_or("0x0"))
 }
 
@@ -63,7 +63,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn zero_has_one_digit_and_words_have_all() {
+    fn quantities_are_trimmed_and_storage_values_are_padded() {
         assert_eq!(serde_json::to_string(&Quantity(0u64)).unwrap(), "\"0x0\"");
         assert_eq!(serde_json::to_string(&Quantity(U256::MAX)).unwrap(), format!("\"0x{}\"", "f".repeat(64)));
         assert_eq!(serde_json::to_string(&Hex256(U256::from(1))).unwrap(), format!("\"0x{:064x}\"", 1));
@@ -71,7 +71,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quantities_are_what_the_formatter_writes(value: u128) {
+        fn quantity_matches_standard_hex_format(value: u128) {
             prop_assert_eq!(serde_json::to_string(&Quantity(value)).unwrap(), format!("\"{value:#x}\""));
         }
     }

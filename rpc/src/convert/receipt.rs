@@ -1,36 +1,32 @@
-//! Receipts.
-use super::{LogJson, Place, Quantity, transaction};
+//! Serializes receipts.
+use super::{BlockLocation, LogJson, Quantity, transaction};
 use alloy_consensus::{Eip658Value, Transaction as _, TxReceipt, Typed2718};
 use alloy_primitives::Address;
 use pervade_storage::{Receipt, Transaction};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
-/// A receipt with what its transaction and block say.
+/// The JSON form of a receipt, which includes fields from its transaction and block.
 pub(crate) struct ReceiptJson<'a> {
-    /// The receipt.
     pub(crate) receipt: &'a Receipt,
-    /// Its transaction.
     pub(crate) transaction: &'a Transaction,
-    /// The transaction's sender.
     pub(crate) sender: Address,
-    /// Where the transaction stands.
-    pub(crate) place: Place,
-    /// Gas used in the block by the transactions before it.
+    pub(crate) location: BlockLocation,
+    /// The gas used by the preceding transactions in the block.
     pub(crate) gas_before: u64,
-    /// Logs in the block before its own.
+    /// The number of logs of the preceding transactions in the block.
     pub(crate) logs_before: u64,
-    /// Price of the block's blob gas, wei.
+    /// The block's blob gas price, in wei.
     pub(crate) blob_gas_price: Option<u128>,
 }
 
 impl Serialize for ReceiptJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (tx, receipt, place) = (self.transaction, self.receipt, &self.place);
+        let (tx, receipt, location) = (self.transaction, self.receipt, &self.location);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("transactionHash", &transaction::hash(tx))?;
-        map.serialize_entry("transactionIndex", &Quantity(place.index))?;
-        map.serialize_entry("blockHash", &place.block_hash)?;
-        map.serialize_entry("blockNumber", &Quantity(place.block_number))?;
+        map.serialize_entry("transactionIndex", &Quantity(location.index))?;
+        map.serialize_entry("blockHash", &location.block_hash)?;
+        map.serialize_entry("blockNumber", &Quantity(location.block_number))?;
         map.serialize_entry("from", &self.sender)?;
         map.serialize_entry("to", &tx.to())?;
         map.serialize_entry("contractAddress", &transaction::created_contract(tx, self.sender))?;
@@ -42,7 +38,7 @@ impl Serialize for ReceiptJson<'_> {
         map.serialize_entry("cumulativeGasUsed", &Quantity(receipt.cumulative_gas_used))?;
         let gas_used = receipt.cumulative_gas_used.saturating_sub(self.gas_before);
         map.serialize_entry("gasUsed", &Quantity(gas_used))?;
-        map.serialize_entry("effectiveGasPrice", &Quantity(place.gas_price(tx)))?;
+        map.serialize_entry("effectiveGasPrice", &Quantity(location.gas_price(tx)))?;
         if let Some(gas) = tx.blob_gas_used() {
             map.serialize_entry("blobGasUsed", &Quantity(gas))?;
             map.serialize_entry("blobGasPrice", &Quantity(self.blob_gas_price.unwrap_or_default()))?;
@@ -60,7 +56,7 @@ impl Serialize for Logs<'_> {
         let transaction_hash = transaction::hash(self.0.transaction);
         serializer.collect_seq(self.0.receipt.logs.iter().zip(self.0.logs_before..).map(|(log, index)| LogJson {
             log,
-            place: self.0.place,
+            location: self.0.location,
             transaction_hash,
             index,
         }))
@@ -79,7 +75,7 @@ mod tests {
         let transaction: Transaction = tx.into_signed(Signature::new(U256::from(1), U256::from(2), false)).into();
         let log = Log { address: Address::repeat_byte(1), data: LogData::new_unchecked(vec![], vec![5].into()) };
         let receipt = Receipt { tx_type: TxType::Legacy, status, cumulative_gas_used: 50_000, logs: vec![log] };
-        let place = Place {
+        let location = BlockLocation {
             block_hash: B256::ZERO,
             block_number: 3,
             timestamp: 4,
@@ -91,7 +87,7 @@ mod tests {
             receipt: &receipt,
             transaction: &transaction,
             sender: Address::repeat_byte(2),
-            place,
+            location,
             gas_before: 21_000,
             logs_before: 6,
             blob_gas_price: None,
@@ -100,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn gas_and_log_positions_count_from_the_block() {
+    fn derives_gas_used_and_log_index_from_block_offsets() {
         let receipt = json_of(Eip658Value::success());
         assert_eq!((&receipt["gasUsed"], &receipt["logs"][0]["logIndex"]), (&json!("0x7148"), &json!("0x6")));
         assert_eq!((&receipt["status"], receipt.get("root")), (&json!("0x1"), None));
@@ -109,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn before_byzantium_there_is_a_root_instead_of_a_status() {
+    fn pre_byzantium_receipt_has_root_instead_of_status() {
         let receipt = json_of(B256::repeat_byte(9).into());
         assert_eq!((&receipt["root"], receipt.get("status")), (&json!(B256::repeat_byte(9)), None));
     }

@@ -1,33 +1,31 @@
-//! Transactions.
-use super::{Place, Quantity};
+//! Serializes transactions.
+use super::{BlockLocation, Quantity};
 use alloy_consensus::{Transaction as _, Typed2718};
 use alloy_primitives::{Address, B256, Signature, U256};
 use pervade_storage::Transaction;
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
-/// A transaction in a block, or in the pool if it has no place.
+/// The JSON form of a transaction in a block or in the pool.
 pub(crate) struct TransactionJson<'a> {
-    /// The transaction.
     pub(crate) transaction: &'a Transaction,
-    /// Its sender.
     pub(crate) sender: Address,
-    /// Where it stands.
-    pub(crate) place: Option<Place>,
+    /// The transaction's location, or `None` if it is in the pool.
+    pub(crate) location: Option<BlockLocation>,
 }
 
 impl Serialize for TransactionJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let tx = self.transaction;
-        let place = self.place;
+        let location = self.location;
         let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("blockHash", &place.map(|p| p.block_hash))?;
-        map.serialize_entry("blockNumber", &place.map(|p| Quantity(p.block_number)))?;
-        map.serialize_entry("blockTimestamp", &place.map(|p| Quantity(p.timestamp)))?;
-        map.serialize_entry("transactionIndex", &place.map(|p| Quantity(p.index)))?;
+        map.serialize_entry("blockHash", &location.map(|p| p.block_hash))?;
+        map.serialize_entry("blockNumber", &location.map(|p| Quantity(p.block_number)))?;
+        map.serialize_entry("blockTimestamp", &location.map(|p| Quantity(p.timestamp)))?;
+        map.serialize_entry("transactionIndex", &location.map(|p| Quantity(p.index)))?;
         map.serialize_entry("from", &self.sender)?;
-        // A pooled transaction's price is the most that it would pay; a legacy one's is what it signed.
-        let price = match place {
-            Some(place) if tx.is_dynamic_fee() => place.gas_price(tx),
+        // A pooled transaction reports its fee cap, and a legacy transaction reports its signed gas price.
+        let price = match location {
+            Some(location) if tx.is_dynamic_fee() => location.gas_price(tx),
             _ => tx.max_fee_per_gas(),
         };
         map.serialize_entry("gasPrice", &Quantity(price))?;
@@ -41,7 +39,8 @@ impl Serialize for TransactionJson<'_> {
     }
 }
 
-/// A transaction that was sent nowhere yet: what it says itself, null for prices that its type has not, as geth answers it.
+/// The JSON form of a transaction that has not been submitted. As in geth, the fee fields that its type lacks are
+/// `null`.
 pub(crate) struct UnsentTransactionJson<'a>(pub(crate) &'a Transaction);
 
 impl Serialize for UnsentTransactionJson<'_> {
@@ -56,7 +55,7 @@ impl Serialize for UnsentTransactionJson<'_> {
     }
 }
 
-/// What a transaction says of itself, but for its prices.
+/// Serializes a transaction's own fields, except for its fees.
 fn contents<M: SerializeMap>(map: &mut M, tx: &Transaction) -> Result<(), M::Error> {
     map.serialize_entry("hash", tx.tx_hash())?;
     map.serialize_entry("type", &Quantity(u64::from(tx.ty())))?;
@@ -83,7 +82,8 @@ fn contents<M: SerializeMap>(map: &mut M, tx: &Transaction) -> Result<(), M::Err
     signature(map, tx)
 }
 
-/// `v` of typed transactions is the parity; of legacy ones it hides the chain id (EIP-155).
+/// Serializes the signature. `v` is the parity for typed transactions, and also encodes the chain ID for legacy ones
+/// (EIP-155).
 fn signature<M: SerializeMap>(map: &mut M, tx: &Transaction) -> Result<(), M::Error> {
     let signature: &Signature = tx.signature();
     let parity = u64::from(signature.v());
@@ -101,12 +101,12 @@ fn signature<M: SerializeMap>(map: &mut M, tx: &Transaction) -> Result<(), M::Er
     Ok(())
 }
 
-/// The contract that a transaction of this sender and nonce creates, if it creates one.
+/// Returns the address of the contract that the transaction creates, if any.
 pub(super) fn created_contract(tx: &Transaction, sender: Address) -> Option<Address> {
     tx.is_create().then(|| sender.create(tx.nonce()))
 }
 
-/// Hash of a transaction; computed once and kept inside it.
+/// Returns a transaction's hash, which the transaction caches.
 pub(super) fn hash(tx: &Transaction) -> B256 {
     *tx.tx_hash()
 }
@@ -118,8 +118,8 @@ mod tests {
     use alloy_primitives::TxKind;
     use serde_json::{Value, json};
 
-    fn json_of(transaction: &Transaction, place: Option<Place>) -> Value {
-        serde_json::to_value(TransactionJson { transaction, sender: Address::repeat_byte(9), place }).unwrap()
+    fn json_of(transaction: &Transaction, location: Option<BlockLocation>) -> Value {
+        serde_json::to_value(TransactionJson { transaction, sender: Address::repeat_byte(9), location }).unwrap()
     }
 
     fn legacy(chain_id: Option<u64>) -> Transaction {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn legacy_transactions_hide_the_chain_id_in_v() {
+    fn legacy_transaction_encodes_chain_id_in_v() {
         let plain = json_of(&legacy(None), None);
         assert_eq!((&plain["v"], plain.get("chainId"), plain.get("yParity")), (&json!("0x1c"), None, None));
         let protected = json_of(&legacy(Some(1337)), None);
@@ -136,16 +136,17 @@ mod tests {
     }
 
     #[test]
-    fn a_pooled_transaction_has_no_place_and_its_fee_cap_as_price() {
+    fn pooled_transaction_has_no_block_and_reports_fee_cap() {
         let tx = TxEip1559 { max_fee_per_gas: 100, max_priority_fee_per_gas: 3, chain_id: 1, ..Default::default() };
         let tx: Transaction = tx.into_signed(Signature::new(U256::from(1), U256::from(2), false)).into();
         let pooled = json_of(&tx, None);
         assert_eq!((&pooled["blockHash"], &pooled["gasPrice"]), (&Value::Null, &json!("0x64")));
         let (block_hash, base_fee) = (B256::ZERO, Some(10));
-        let place = Place { block_hash, block_number: 1, timestamp: 2, base_fee, has_free_gas: false, index: 0 };
-        let mined = json_of(&tx, Some(place));
+        let location =
+            BlockLocation { block_hash, block_number: 1, timestamp: 2, base_fee, has_free_gas: false, index: 0 };
+        let mined = json_of(&tx, Some(location));
         assert_eq!((&mined["gasPrice"], &mined["blockTimestamp"]), (&json!("0xd"), &json!("0x2")));
-        let free = json_of(&tx, Some(Place { has_free_gas: true, ..place }));
+        let free = json_of(&tx, Some(BlockLocation { has_free_gas: true, ..location }));
         assert_eq!((&free["gasPrice"], &free["maxFeePerGas"]), (&json!("0x0"), &json!("0x64")));
         assert_eq!((&mined["yParity"], &mined["accessList"]), (&json!("0x0"), &json!([])));
     }

@@ -1,4 +1,4 @@
-//! `debug_accountRange`: all accounts of a state, page by page.
+//! `debug_accountRange`, which pages through all accounts of a state.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
@@ -17,20 +17,20 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "debug_accountRange", 6, account_range)
 }
 
-/// Fields and their forms are those of geth's dumps.
+/// A page of accounts in the format of geth's state dumps.
 #[derive(Serialize)]
-struct Page {
-    /// Without a prefix, as only here.
+struct AccountDump {
+    /// The state root. As in geth, it has no `0x` prefix.
     root: String,
-    accounts: BTreeMap<String, Entry>,
+    accounts: BTreeMap<String, DumpedAccount>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<B256>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Entry {
-    /// Wei, decimal.
+struct DumpedAccount {
+    /// The balance in wei, as a decimal string.
     balance: String,
     nonce: u64,
     root: B256,
@@ -50,11 +50,11 @@ fn account_range(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
     if start.len() > B256::len_bytes() {
         return Err(RpcError::argument(1, "hex string has more than 32 bytes"));
     }
-    // As geth: none, or too many, are as many as there can be.
+    // As in geth, a missing or excessive count means the maximum.
     let count = arguments.optional::<i64>(2)?.and_then(|count| usize::try_from(count).ok());
     let count = count.filter(|count| (1..ACCOUNTS_MAX).contains(count)).unwrap_or(ACCOUNTS_MAX);
     let flag = |index| Ok::<_, RpcError>(arguments.optional::<bool>(index)?.unwrap_or_default());
-    let (without_code, without_storage, nameless) = (flag(3)?, flag(4)?, flag(5)?);
+    let (without_code, without_storage, include_incomplete) = (flag(3)?, flag(4)?, flag(5)?);
 
     let mut found = view.accounts_from(B256::right_padding_from(&start), count.saturating_add(1))?;
     let next = (found.len() > count).then(|| found.pop()).flatten();
@@ -63,7 +63,7 @@ fn account_range(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
     for HashedAccount { hash, address, account } in found {
         let name = match address {
             Some(address) => address.to_string(),
-            None if nameless => format!("pre({hash})"),
+            None if include_incomplete => format!("pre({hash})"),
             None => continue,
         };
         let code = (!without_code && account.code_hash != KECCAK_EMPTY).then(|| view.code(&account.code_hash));
@@ -71,7 +71,7 @@ fn account_range(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
             Some(address) if !without_storage => Some(slots(&view, &address, &mut slots_left)?),
             _ => None,
         };
-        let entry = Entry {
+        let entry = DumpedAccount {
             balance: account.balance.to_string(),
             nonce: account.nonce,
             root: account.storage_root,
@@ -84,13 +84,14 @@ fn account_range(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
         accounts.insert(name, entry);
     }
     let root = alloy_primitives::hex::encode(view.state_root());
-    json(&Page { root, accounts, next: next.map(|account| account.hash) })
+    json(&AccountDump { root, accounts, next: next.map(|account| account.hash) })
 }
 
-fn slots(view: &StateView, address: &Address, left: &mut usize) -> Result<BTreeMap<B256, B256>, RpcError> {
-    let found = view.slots_from(address, B256::ZERO, left.saturating_add(1))?;
-    *left = left.checked_sub(found.len()).ok_or(RpcError::LimitExceeded {
-        what: "slots of all accounts of an answer (`nostorage` leaves them out, debug_storageRangeAt has them in pages)",
+fn slots(view: &StateView, address: &Address, remaining: &mut usize) -> Result<BTreeMap<B256, B256>, RpcError> {
+    let found = view.slots_from(address, B256::ZERO, remaining.saturating_add(1))?;
+    *remaining = remaining.checked_sub(found.len()).ok_or(RpcError::LimitExceeded {
+        what: "storage slots per response (omit them with `nostorage`, or page through them with \
+             debug_storageRangeAt) are",
         limit: SLOTS_MAX as u64,
     })?;
     Ok(found.into_iter().filter_map(|slot| Some((slot.slot?.into(), slot.value.into()))).collect())

@@ -1,5 +1,5 @@
-//! `debug_`: what transactions did, step by step, and chain data as it is encoded. Costs much: off unless an operator turns
-//! it on.
+//! The `debug` namespace, which serves execution traces and raw encodings. It is expensive, so it is disabled by
+//! default.
 mod accounts;
 mod raw;
 mod trace;

@@ -1,4 +1,4 @@
-//! Headers, blocks, receipts and transactions in the encoding that their hashes are made of.
+//! Serves headers, blocks, receipts and transactions in their consensus encoding.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, json_bytes, light, not_found},
@@ -28,18 +28,18 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         json(&raw_transaction(api, &hash)?.unwrap_or_default())
     })?;
     heavy(module, "debug_storageRangeAt", 5, storage_range)?;
-    // A block that does not hold is refused before it is stored, so there is none to show.
+    // Invalid blocks are rejected before they are stored, so the list is always empty.
     light(module, "debug_getBadBlocks", 0, |_, _| json::<[Bytes]>(&[]))
 }
 
-/// The block that the first argument names.
+/// Returns the block that the first argument identifies.
 pub(super) fn block(api: &Api, arguments: &Arguments<'_>) -> Result<Arc<RecoveredBlock>, RpcError> {
     let id: BlockId = arguments.required(0)?;
     api.block(id)?.ok_or_else(|| not_found(id))
 }
 
-/// Slots of an account before a block, by the hashes of their places: a page, and where the next one begins. The position of a
-/// transaction is taken for geth's sake, which answers for the block's beginning too.
+/// Returns a page of an account's storage at the start of a block, ordered by slot hash, and the key of the next page.
+/// The transaction index is accepted for compatibility with geth, and ignored.
 fn storage_range(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let block = block(api, arguments)?;
     arguments.required::<u64>(1)?;

@@ -1,4 +1,4 @@
-//! `debug_trace…`: geth's tracers over transactions, blocks and calls.
+//! The `debug_trace*` methods, which run geth's tracers on transactions, blocks and calls.
 use super::raw::block;
 use crate::{
     RpcError,
@@ -6,7 +6,7 @@ use crate::{
     block_id::{BlockId, BlockNumber},
     convert::{BlockArguments, CallArguments, StateArguments, block_overrides, call_request, state_overrides},
     params::{Arguments, Data, Fixed},
-    replay::{TraceText, locate, replay},
+    replay::{TraceWriter, locate, replay},
 };
 use alloy_consensus::Header;
 use alloy_primitives::B256;
@@ -31,7 +31,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "debug_traceCall", 3, call)
 }
 
-/// Tracer and settings; geth's struct logger if there are none.
+/// Parses the tracer options. The default is geth's struct logger.
 fn options(arguments: &Arguments<'_>, index: usize) -> Result<GethDebugTracingOptions, RpcError> {
     Ok(arguments.optional(index)?.unwrap_or_default())
 }
@@ -47,7 +47,7 @@ fn transaction(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
             Ok(())
         })
     })?;
-    TraceText::of(api, &trace)
+    TraceWriter::serialize(api, &trace)
 }
 
 #[derive(Serialize)]
@@ -59,10 +59,10 @@ struct TransactionTrace {
 
 fn whole_block(api: &Api, arguments: &Arguments<'_>, block: &RecoveredBlock) -> Result<Json, RpcError> {
     let transactions = &block.block.body.transactions;
-    let mut text = TraceText::new(api);
+    let mut text = TraceWriter::new(api);
     let write = |index: usize, result| {
         let tx_hash = transactions.get(index).map(|transaction| *transaction.tx_hash()).unwrap_or_default();
-        // Written at once: a block's traces need not be in memory twice.
+        // Serialize each trace immediately, so that a block's traces are not in memory twice.
         text.push(&TransactionTrace { tx_hash, result })
     };
     let options = options(arguments, 1)?;
@@ -70,7 +70,7 @@ fn whole_block(api: &Api, arguments: &Arguments<'_>, block: &RecoveredBlock) -> 
     text.finish_list()
 }
 
-/// A block that the caller has, if it is one of this chain.
+/// Traces an RLP-encoded block, which must be a block of this chain.
 fn encoded_block(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let Data(encoded) = arguments.required(0)?;
     let mut fields = &encoded[..];
@@ -81,7 +81,7 @@ fn encoded_block(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
     whole_block(api, arguments, &block)
 }
 
-/// What the options of `debug_traceCall` have beside the tracer.
+/// The overrides in the options of `debug_traceCall`.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Overrides {
@@ -95,7 +95,7 @@ fn call(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let (header, view) = api.header_and_view(arguments.optional(1)?.unwrap_or(BlockId::LATEST))?;
     let overrides: Overrides = arguments.optional(2)?.unwrap_or_default();
     if overrides.tx_index.is_some() {
-        return Err(RpcError::argument(2, "txIndex is not supported: name the block before, with state overrides"));
+        return Err(RpcError::argument(2, "txIndex is not supported; use the previous block with state overrides"));
     }
     let environment = CallEnvironment {
         spec: api.spec(),
@@ -106,5 +106,5 @@ fn call(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         gas_max: api.limits.call_gas_max,
         time_max: api.limits.call_time_max,
     };
-    TraceText::of(api, &trace_call(&environment, &request, options(arguments, 2)?)?)
+    TraceWriter::serialize(api, &trace_call(&environment, &request, options(arguments, 2)?)?)
 }

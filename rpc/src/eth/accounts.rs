@@ -1,5 +1,6 @@
-//! Accounts that the node itself signs for: those of a development network, whose keys everybody knows. Elsewhere there
-//! are none: keys stay with their owners.
+//! The methods that sign with the node's own accounts.
+//!
+//! Only a development network has such accounts, and their keys are public. Other nodes hold no account keys.
 use super::{fill, submit::submit};
 use crate::{
     RpcError,
@@ -22,20 +23,20 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "eth_accounts", 0, |api, _| {
         json(&api.context.accounts.iter().map(PrivateKeySigner::address).collect::<Vec<_>>())
     })?;
-    // Nonces are given one after the other.
-    let order = Arc::new(Mutex::new(()));
+    // The lock makes concurrent calls take consecutive nonces.
+    let nonce_lock = Arc::new(Mutex::new(()));
     asynchronous(module, "eth_sendTransaction", 1, Cost::Heavy, move |params, api, extensions| {
-        let order = order.clone();
+        let nonce_lock = nonce_lock.clone();
         async move {
-            let request = complete(&api, Arguments::new(&params, 1)?, Caller::of(&extensions)).await?;
-            let _turn = order.lock().await;
+            let request = complete(&api, Arguments::new(&params, 1)?, Caller::from_extensions(&extensions)).await?;
+            let _guard = nonce_lock.lock().await;
             let signed = sign(&api, &request)?;
             json(&submit(&api, signed.encoded_2718().into()).await?)
         }
     })?;
     asynchronous(module, "eth_signTransaction", 1, Cost::Heavy, |params, api, extensions| async move {
-        let request = complete(&api, Arguments::new(&params, 1)?, Caller::of(&extensions)).await?;
-        fill::answer(&sign(&api, &request)?)
+        let request = complete(&api, Arguments::new(&params, 1)?, Caller::from_extensions(&extensions)).await?;
+        fill::to_response(&sign(&api, &request)?)
     })?;
     light(module, "eth_sign", 2, |api, arguments| {
         sign_message(api, arguments.required::<Fixed<20>>(0)?.into(), &arguments.required::<Data>(1)?.0)
@@ -49,7 +50,7 @@ fn signer(api: &Api, address: Address) -> Result<&PrivateKeySigner, RpcError> {
     api.context.accounts.iter().find(|account| account.address() == address).ok_or(RpcError::UnknownAccount)
 }
 
-/// The first argument with fees and gas.
+/// Parses the first argument and fills in its fees and gas limit.
 async fn complete(api: &Arc<Api>, arguments: Arguments<'_>, caller: Option<Caller>) -> Result<CallRequest, RpcError> {
     let request = fill::read(&arguments)?;
     signer(api, request.from.unwrap_or_default())?;
@@ -65,7 +66,7 @@ fn sign(api: &Api, request: &CallRequest) -> Result<Transaction, RpcError> {
     Ok(Transaction::new_unhashed(unsigned, signature))
 }
 
-/// EIP-191, as wallets sign texts.
+/// Signs a message according to EIP-191.
 fn sign_message(api: &Api, address: Address, message: &[u8]) -> Result<Json, RpcError> {
     let signature = signer(api, address)?.sign_message_sync(message).map_err(failed)?;
     json(&Bytes::from(signature.as_bytes()))

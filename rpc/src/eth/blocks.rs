@@ -1,4 +1,4 @@
-//! Blocks, their ommers, and the counts of what is in them.
+//! The methods that return blocks, ommers and their counts.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, light},
@@ -9,7 +9,7 @@ use crate::{
 use jsonrpsee::server::RegisterMethodError;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    // Heavy, since a block may hold many thousands of transactions.
+    // These are heavy because a block can contain many thousands of transactions.
     heavy(module, "eth_getBlockByNumber", 2, |api, arguments| block(api, arguments, by_number(arguments)?))?;
     heavy(module, "eth_getBlockByHash", 2, |api, arguments| block(api, arguments, by_hash(arguments)?))?;
     light(module, "eth_getHeaderByNumber", 1, |api, arguments| header(api, by_number(arguments)?))?;
@@ -28,12 +28,12 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "eth_getUncleByBlockHashAndIndex", 2, |api, arguments| ommer(api, arguments, by_hash(arguments)?))
 }
 
-/// The first argument as a number or tag.
+/// Parses the first argument as a block number or tag.
 pub(super) fn by_number(arguments: &Arguments<'_>) -> Result<BlockId, RpcError> {
     Ok(BlockId::Number(arguments.required::<BlockNumber>(0)?))
 }
 
-/// The first argument as a hash.
+/// Parses the first argument as a block hash.
 pub(super) fn by_hash(arguments: &Arguments<'_>) -> Result<BlockId, RpcError> {
     Ok(BlockId::Hash(arguments.required::<Fixed<32>>(0)?.into()))
 }
@@ -46,7 +46,7 @@ fn block(api: &Api, arguments: &Arguments<'_>, id: BlockId) -> Result<Json, RpcE
     json(&block.as_ref().map(|block| BlockJson { block, transactions, has_free_gas }))
 }
 
-/// Only the header: what light readers of many blocks ask for.
+/// Returns only the header, which is much cheaper for clients that scan many blocks.
 fn header(api: &Api, id: BlockId) -> Result<Json, RpcError> {
     let block = api.block(id)?;
     json(&block.as_ref().map(|block| HeaderJson { header: block.header(), hash: block.hash }))

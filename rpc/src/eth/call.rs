@@ -1,4 +1,5 @@
-//! Execution without consequences: `eth_call`, `eth_estimateGas`, `eth_createAccessList`.
+//! The methods that execute a call without changing the state: `eth_call`, `eth_estimateGas` and
+//! `eth_createAccessList`.
 use super::state::block;
 use crate::{
     RpcError,
@@ -21,8 +22,8 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "eth_createAccessList", 4, create_access_list)
 }
 
-/// What a call needs: its request, and the block and state that it sees.
-struct Prepared<'a> {
+/// A call request with the block and state that it runs against.
+struct PreparedCall<'a> {
     request: CallRequest,
     header: Header,
     view: StateView,
@@ -31,14 +32,15 @@ struct Prepared<'a> {
     block: BlockArguments,
 }
 
-impl<'a> Prepared<'a> {
-    /// A request at the head.
+impl<'a> PreparedCall<'a> {
+    /// Prepares a request at the head, without overrides.
     fn at_head(api: &'a Api, request: CallRequest) -> Result<Self, RpcError> {
         let (header, view) = api.header_and_view(BlockId::LATEST)?;
         Ok(Self { request, header, view, api, state: StateArguments::default(), block: BlockArguments::default() })
     }
 
-    /// Arguments of all three methods: call, block, state overrides, block overrides.
+    /// Parses the arguments that all three methods share: the call, the block, the state overrides and the block
+    /// overrides.
     fn read(api: &'a Api, arguments: &Arguments<'_>) -> Result<Self, RpcError> {
         let request = call_request(arguments.required::<CallArguments>(0)?)?;
         let (header, view) = api.header_and_view(block(arguments, 1)?)?;
@@ -65,27 +67,27 @@ impl<'a> Prepared<'a> {
 }
 
 fn call(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    match Prepared::read(api, arguments)?.run(pervade_evm_ext::call)?.outcome {
+    match PreparedCall::read(api, arguments)?.run(pervade_evm_ext::call)?.outcome {
         CallOutcome::Success { output } => json_bytes(&output),
-        CallOutcome::Revert { output } => Err(RpcError::reverted(output)),
+        CallOutcome::Revert { output, diagnostic } => Err(RpcError::reverted(output, diagnostic.as_deref())),
         CallOutcome::Halt { message, .. } => Err(RpcError::Execution { reason: message }),
     }
 }
 
 fn estimate_gas(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    json(&Quantity(Prepared::read(api, arguments)?.run(pervade_evm_ext::estimate_gas)?))
+    json(&Quantity(PreparedCall::read(api, arguments)?.run(pervade_evm_ext::estimate_gas)?))
 }
 
-/// Gas that a request needs at the head.
+/// Estimates the gas of a request at the head.
 pub(super) fn estimate(api: &Api, request: CallRequest) -> Result<u64, RpcError> {
-    Prepared::at_head(api, request)?.run(pervade_evm_ext::estimate_gas)
+    PreparedCall::at_head(api, request)?.run(pervade_evm_ext::estimate_gas)
 }
 
 fn create_access_list(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let result = Prepared::read(api, arguments)?.run(pervade_evm_ext::create_access_list)?;
-    let mut answer = value!({ "accessList": result.access_list.0, "gasUsed": Quantity(result.gas_used) });
+    let result = PreparedCall::read(api, arguments)?.run(pervade_evm_ext::create_access_list)?;
+    let mut response = value!({ "accessList": result.access_list.0, "gasUsed": Quantity(result.gas_used) });
     if let Some(error) = result.error {
-        answer["error"] = error.into();
+        response["error"] = error.into();
     }
-    json(&answer)
+    json(&response)
 }

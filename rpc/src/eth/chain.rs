@@ -1,4 +1,4 @@
-//! Which chain this is, and how far it is.
+//! The methods that report the chain ID, the latest block number and the sync status.
 use crate::{
     api::{Module, json, light},
     convert::Quantity,
@@ -19,7 +19,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     })
 }
 
-/// What `eth_syncing` says while the node catches up.
+/// The result of `eth_syncing` while the node is syncing.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SyncingJson {

@@ -1,4 +1,4 @@
-//! `eth_config` (EIP-7910): the fork that holds, and what comes.
+//! `eth_config` (EIP-7910), which describes the current and upcoming forks.
 use crate::{
     RpcError,
     api::{Api, Json, Module, json, light},
@@ -18,9 +18,10 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "eth_config", 0, |api, _| config(api))
 }
 
-/// What comes is null if nothing does. So is what holds before Cancun, of which EIP-7910 does not speak.
+/// The result of `eth_config`. `next` and `last` are `null` if no fork is scheduled. `current` is `null` before Cancun,
+/// which EIP-7910 does not cover.
 #[derive(Serialize)]
-struct Config {
+struct ForkConfigs {
     current: Option<EthForkConfig>,
     next: Option<EthForkConfig>,
     last: Option<EthForkConfig>,
@@ -33,8 +34,8 @@ fn config(api: &Api) -> Result<Json, RpcError> {
     let current = times.iter().rev().find(|time| **time <= now);
     let next = times.iter().find(|time| **time > now);
     let last = next.and_then(|_| times.last());
-    let of = |time: Option<&u64>| time.and_then(|time| fork(api, *time));
-    json(&Config { current: of(current), next: of(next), last: of(last) })
+    let fork_at = |time: Option<&u64>| time.and_then(|time| fork(api, *time));
+    json(&ForkConfigs { current: fork_at(current), next: fork_at(next), last: fork_at(last) })
 }
 
 fn time(at: ForkCondition) -> Option<u64> {
@@ -44,7 +45,7 @@ fn time(at: ForkCondition) -> Option<u64> {
     }
 }
 
-/// What holds from this time on.
+/// Returns the fork configuration that applies from `time` on.
 fn fork(api: &Api, time: u64) -> Option<EthForkConfig> {
     let spec = api.spec();
     let forks = spec.forks_at(u64::MAX, time, true);
@@ -62,7 +63,7 @@ fn fork(api: &Api, time: u64) -> Option<EthForkConfig> {
     })
 }
 
-/// EIP-6122: the genesis block and all forks up to this time.
+/// Returns the fork hash (EIP-6122) of the genesis block and all forks up to `until`.
 fn fork_hash(api: &Api, until: u64) -> ForkHash {
     let spec = api.spec();
     let (mut blocks, mut times) = (BTreeSet::new(), BTreeSet::new());

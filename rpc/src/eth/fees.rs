@@ -1,4 +1,4 @@
-//! What a transaction should offer, and what past ones paid.
+//! The methods that suggest fees and report the fee history.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, light},
@@ -14,15 +14,15 @@ use pervade_storage::RecoveredBlock;
 use serde::Serialize;
 use std::time::Instant;
 
-/// Blocks whose tips make the suggestion.
+/// The number of recent blocks that are sampled for the suggested tip.
 const SAMPLE_BLOCKS: u64 = 20;
-/// Lowest tips that one block contributes to the sample.
+/// The number of lowest tips that each block contributes to the sample.
 const SAMPLE_TIPS_OF_BLOCK: usize = 3;
-/// Share of the sampled tips that lie below the suggestion, percent.
+/// The percentile of the sample that is suggested.
 const SAMPLE_PERCENTILE: usize = 60;
-/// Suggestion where recent blocks hold no transactions: one gwei.
+/// The suggested tip if recent blocks are empty: 1 gwei.
 const TIP_DEFAULT: u128 = 1_000_000_000;
-/// No suggestion is higher: 500 gwei.
+/// The maximum suggested tip: 500 gwei.
 const TIP_MAX: u128 = 500_000_000_000;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -46,7 +46,7 @@ fn next_base_fee(api: &Api, parent: &Header) -> Result<Option<u64>, RpcError> {
     Ok(api.spec().next_base_fee(parent, api.next_forks(parent)?))
 }
 
-/// The 60th percentile of the lowest tips of recent blocks. Where the chain does not price by demand, nothing.
+/// Returns the 60th percentile of the lowest tips in recent blocks, or zero if the chain's base fee is not dynamic.
 pub(super) fn suggested_tip(api: &Api) -> Result<u128, RpcError> {
     let by_demand = api.spec().pervade().is_none_or(|p| matches!(p.base_fee, BaseFeeRule::Dynamic { .. }));
     if !by_demand {
@@ -54,17 +54,17 @@ pub(super) fn suggested_tip(api: &Api) -> Result<u128, RpcError> {
     }
     let head = api.storage().head().number();
     let first = head.saturating_sub(SAMPLE_BLOCKS - 1).max(api.storage().first_block());
-    let mut known = api.tips.0.lock();
-    known.retain(|number, _| *number >= first);
+    let mut cache = api.tips.0.lock();
+    cache.retain(|number, _| *number >= first);
     for number in first..=head {
-        if !known.contains_key(&number)
+        if !cache.contains_key(&number)
             && let Some(block) = api.storage().block(number)?
         {
-            known.insert(number, lowest_tips(&block));
+            cache.insert(number, lowest_tips(&block));
         }
     }
-    let mut sample: Vec<u128> = known.range(..=head).flat_map(|(_, tips)| tips).copied().collect();
-    drop(known);
+    let mut sample: Vec<u128> = cache.range(..=head).flat_map(|(_, tips)| tips).copied().collect();
+    drop(cache);
     sample.sort_unstable();
     let position = sample.len().saturating_sub(1) * SAMPLE_PERCENTILE / 100;
     Ok(sample.get(position).copied().unwrap_or(TIP_DEFAULT).min(TIP_MAX))
@@ -96,7 +96,7 @@ struct FeeHistory {
 }
 
 fn fee_history(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    // geth takes plain numbers here too.
+    // Like geth, also accept a plain JSON number.
     let count = arguments.required::<u64>(0).or_else(|_| arguments.required(0).map(|Number64(count)| count))?;
     let newest: BlockNumber = arguments.required(1)?;
     let percentiles: Vec<f64> = arguments.optional(2)?.unwrap_or_default();
@@ -112,12 +112,12 @@ fn fee_history(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     if count == 0 {
         return json(&FeeHistory::default());
     }
-    // Fewer than asked for, where older ones are not kept.
+    // Return fewer blocks than requested if the older ones have been pruned.
     let oldest = newest.saturating_sub(count - 1).max(api.storage().first_block().min(newest));
     let mut history = FeeHistory { oldest_block: Quantity(oldest), ..FeeHistory::default() };
-    let begun = Instant::now();
+    let started = Instant::now();
     for number in oldest..=newest {
-        api.check_time(begun, oldest, number)?;
+        api.check_time(started, oldest, number)?;
         let header = api.storage().header(number)?.ok_or(RpcError::HeaderNotFound)?;
         history.append(api, &header)?;
         if !percentiles.is_empty() {
@@ -135,12 +135,12 @@ fn check_percentiles(percentiles: &[f64]) -> Result<(), RpcError> {
         let limit = FEE_HISTORY_PERCENTILES_MAX as u64;
         return Err(RpcError::LimitExceeded { what: "reward percentiles are", limit });
     }
-    let refuse = |reason: String| Err(RpcError::Execution { reason: format!("invalid reward percentile: {reason}") });
-    if let Some(wrong) = percentiles.iter().find(|p| !(0.0..=100.0).contains(*p)) {
-        return refuse(wrong.to_string());
+    let reject = |reason: String| Err(RpcError::Execution { reason: format!("invalid reward percentile: {reason}") });
+    if let Some(invalid) = percentiles.iter().find(|p| !(0.0..=100.0).contains(*p)) {
+        return reject(invalid.to_string());
     }
     match percentiles.windows(2).find(|pair| pair[0] >= pair[1]) {
-        Some(pair) => refuse(format!("{} is not above {}", pair[1], pair[0])),
+        Some(pair) => reject(format!("{} is not above {}", pair[1], pair[0])),
         None => Ok(()),
     }
 }
@@ -155,7 +155,7 @@ impl FeeHistory {
         Ok(())
     }
 
-    /// The block after the newest one: its fees are known already.
+    /// Appends the fees of the block after `newest`, which are already determined.
     fn append_next(&mut self, api: &Api, newest: &Header) -> Result<(), RpcError> {
         self.base_fee_per_gas.push(Quantity(next_base_fee(api, newest)?.unwrap_or_default()));
         let forks = api.next_forks(newest)?;
@@ -170,7 +170,7 @@ fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
-/// Tips at the percentiles of a block's gas, its transactions in the order of their tips.
+/// Returns the tips at the given percentiles of a block's gas, with its transactions sorted by tip.
 fn rewards(api: &Api, header: &Header, percentiles: &[f64]) -> Result<Vec<Quantity<u128>>, RpcError> {
     let block = api.storage().block(header.number)?.ok_or(RpcError::HeaderNotFound)?;
     let receipts = api.storage().receipts(header.number)?.ok_or(RpcError::HeaderNotFound)?;
@@ -217,8 +217,8 @@ mod tests {
     fn percentiles_must_rise_between_0_and_100() {
         assert!(check_percentiles(&[]).is_ok());
         assert!(check_percentiles(&[0.0, 50.5, 100.0]).is_ok());
-        for wrong in [&[-1.0][..], &[100.1], &[f64::NAN], &[20.0, 10.0], &[10.0, 10.0]] {
-            assert_eq!(check_percentiles(wrong).unwrap_err().code(), -32000, "{wrong:?}");
+        for invalid in [&[-1.0][..], &[100.1], &[f64::NAN], &[20.0, 10.0], &[10.0, 10.0]] {
+            assert_eq!(check_percentiles(invalid).unwrap_err().code(), -32000, "{invalid:?}");
         }
     }
 

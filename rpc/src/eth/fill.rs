@@ -1,4 +1,4 @@
-//! `eth_fillTransaction`: what a transaction leaves out, as this node would choose it.
+//! `eth_fillTransaction`, which fills in the missing fields of a transaction.
 use super::{call, fees};
 use crate::{
     RpcError,
@@ -18,17 +18,17 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "eth_fillTransaction", 1, |api, arguments| {
         let request = complete(api, read(arguments)?)?;
         let nonce = next_nonce(api, request.from.unwrap_or_default())?;
-        answer(&transaction(api, &request, nonce)?)
+        to_response(&transaction(api, &request, nonce)?)
     })
 }
 
-/// A transaction as `eth_signTransaction` and `eth_fillTransaction` answer it.
-pub(super) fn answer(transaction: &Transaction) -> Result<Json, RpcError> {
+/// Serializes a transaction as the result of `eth_signTransaction` or `eth_fillTransaction`.
+pub(super) fn to_response(transaction: &Transaction) -> Result<Json, RpcError> {
     let raw = alloy_primitives::Bytes::from(transaction.encoded_2718());
     json(&value!({ "raw": raw, "tx": UnsentTransactionJson(transaction) }))
 }
 
-/// The first argument, which must be able to be a transaction.
+/// Parses the first argument and checks that it can be a transaction.
 pub(super) fn read(arguments: &Arguments<'_>) -> Result<CallRequest, RpcError> {
     let request = call_request(arguments.required::<CallArguments>(0)?)?;
     if request.to.is_none() && request.input.is_empty() {
@@ -37,8 +37,8 @@ pub(super) fn read(arguments: &Arguments<'_>) -> Result<CallRequest, RpcError> {
     Ok(request)
 }
 
-/// Fees, if it names none: the suggested tip above twice the base fee, which may rise until it is in a block. Gas, if it
-/// names none, by estimate.
+/// Fills in missing fees and a missing gas limit. The fee cap is twice the base fee plus the suggested tip, because the
+/// base fee can rise before inclusion.
 pub(super) fn complete(api: &Api, mut request: CallRequest) -> Result<CallRequest, RpcError> {
     if request.gas_price.is_none() {
         let tip = match request.max_priority_fee_per_gas {
@@ -55,13 +55,14 @@ pub(super) fn complete(api: &Api, mut request: CallRequest) -> Result<CallReques
     Ok(request)
 }
 
-/// The nonce after the sender's transactions in blocks and pool.
+/// Returns the sender's next nonce, counting its transactions in the pool.
 pub(super) fn next_nonce(api: &Api, sender: Address) -> Result<u64, RpcError> {
     let nonce = api.storage().latest_view().account(&sender)?.map_or(0, |account| account.nonce);
     Ok(nonce.max(api.pool().next_nonce(&sender).unwrap_or_default()))
 }
 
-/// The transaction that a complete request stands for, with `nonce` unless it names one. Its signature is zeros.
+/// Builds the transaction for a complete request, with a zero signature. `nonce` applies unless the request has its
+/// own.
 pub(super) fn transaction(api: &Api, request: &CallRequest, nonce: u64) -> Result<Transaction, RpcError> {
     let chain_id = api.spec().chain_id();
     let nonce = request.nonce.unwrap_or(nonce);
@@ -69,7 +70,7 @@ pub(super) fn transaction(api: &Api, request: &CallRequest, nonce: u64) -> Resul
     let unsigned = unsigned_transaction(request, &defaults)?;
     let signature = *unsigned.signature();
     Ok(match unsigned.into_typed_transaction() {
-        // Protected, as every wallet signs it (EIP-155).
+        // Add replay protection (EIP-155), as wallets do.
         EthereumTypedTransaction::Legacy(mut legacy) => {
             legacy.chain_id = Some(chain_id);
             Transaction::new_unhashed(legacy.into(), signature)

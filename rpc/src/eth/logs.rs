@@ -1,9 +1,9 @@
-//! `eth_getLogs`: the index names the blocks, only those are read.
+//! `eth_getLogs`, which uses the log index to read only the blocks that can match.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy},
     block_id::{BlockId, BlockNumber},
-    convert::{LogJson, Place},
+    convert::{BlockLocation, LogJson},
     limits::{LOG_BYTES_MAX, LOG_INDEX_BLOCKS, LOG_INDEX_PAGE},
     log_query::{Blocks, LogArguments, LogQuery},
     params::Arguments,
@@ -14,19 +14,19 @@ use pervade_storage::{Receipt, RecoveredBlock};
 use serde_json::value::RawValue;
 use std::time::Instant;
 
-/// Bytes of an answer beside its result: the id of the call is of the client's choice.
-const ANSWER_FRAME_BYTES: usize = 1_024;
+/// The bytes reserved for the response envelope, which includes the client's request ID.
+const ENVELOPE_BYTES: usize = 1_024;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "eth_getLogs", 1, |api, arguments| logs(api, &query(arguments)?))
 }
 
-/// The first argument as a log filter.
+/// Parses the first argument as a log filter.
 pub(super) fn query(arguments: &Arguments<'_>) -> Result<LogQuery, RpcError> {
     LogQuery::new(arguments.required::<LogArguments>(0)?)
 }
 
-/// All logs that a query asks for.
+/// Returns all logs that match a query.
 pub(super) fn logs(api: &Api, query: &LogQuery) -> Result<Json, RpcError> {
     let (first, last) = match query.blocks {
         Blocks::Hash(hash) => {
@@ -58,7 +58,7 @@ fn range(api: &Api, from: Option<BlockNumber>, to: Option<BlockNumber>) -> Resul
 }
 
 fn check_range(first: u64, last: u64, limit: u64) -> Result<(), RpcError> {
-    // The difference is one less than the number of blocks, and cannot overflow.
+    // Compare the difference, which is one less than the block count and cannot overflow.
     if last.saturating_sub(first) >= limit {
         let last = first.saturating_add(limit.saturating_sub(1));
         return Err(RpcError::LogBlocks { limit, first, last });
@@ -66,38 +66,42 @@ fn check_range(first: u64, last: u64, limit: u64) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// All matching logs of `first..=last`, which must exist.
+/// Returns all matching logs in `first..=last`. The blocks must exist.
 fn logs_between(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<Json, RpcError> {
-    let found = search(api, query, first, last)?;
-    match found.stopped {
+    let collector = search(api, query, first, last)?;
+    match collector.stopped {
         Some(error) => Err(error),
-        None => found.answer(),
+        None => collector.finish(),
     }
 }
 
-/// The matching logs from block `first` on, up to the last block that fits into an answer, and the number of that block.
+/// Returns as many whole blocks of matching logs from `first` on as fit in a response, and the number of the last such
+/// block.
 ///
 /// # Errors
-/// The logs of the first block that has any are too large for an answer.
+/// Returns an error if the logs of the first matching block alone are too large.
 pub(super) fn logs_that_fit(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<(Json, u64), RpcError> {
-    let found = search(api, query, first, last)?;
-    let bytes_max = answer_bytes_max(api);
-    if found.json.len() > bytes_max {
-        return Err(RpcError::LimitExceeded { what: "bytes of a block's logs", limit: bytes_max as u64 });
+    let collector = search(api, query, first, last)?;
+    let bytes_max = result_bytes_max(api);
+    if collector.json.len() > bytes_max {
+        return Err(RpcError::LimitExceeded {
+            what: "the size in bytes of one block's logs is",
+            limit: bytes_max as u64,
+        });
     }
-    let done = found.done;
-    Ok((found.answer()?, done))
+    let done = collector.done;
+    Ok((collector.finish()?, done))
 }
 
-/// Bytes of logs that the server can send as one answer.
-fn answer_bytes_max(api: &Api) -> usize {
-    (api.limits.response_bytes_max as usize).saturating_sub(ANSWER_FRAME_BYTES)
+/// Returns the maximum size of the logs in one response, in bytes.
+fn result_bytes_max(api: &Api) -> usize {
+    (api.limits.response_bytes_max as usize).saturating_sub(ENVELOPE_BYTES)
 }
 
-/// Looks for logs until all are found or a limit is reached.
-fn search(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<Found, RpcError> {
-    let bytes_max = LOG_BYTES_MAX.min(answer_bytes_max(api));
-    let mut found = Found {
+/// Collects logs until the range is complete or a limit is reached.
+fn search(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<LogCollector, RpcError> {
+    let bytes_max = LOG_BYTES_MAX.min(result_bytes_max(api));
+    let mut collector = LogCollector {
         json: vec![b'['],
         logs: 0,
         first,
@@ -106,46 +110,46 @@ fn search(api: &Api, query: &LogQuery, first: u64, last: u64) -> Result<Found, R
         logs_max: api.limits.log_results_max,
         bytes_max,
     };
-    let (begun, mut next) = (Instant::now(), first);
+    let (started, mut next) = (Instant::now(), first);
     while next <= last {
         let end = last.min(next.saturating_add(LOG_INDEX_BLOCKS - 1));
-        if let Err(error) = api.check_time(begun, first, next) {
-            found.stop_before(next, error);
-            return Ok(found);
+        if let Err(error) = api.check_time(started, first, next) {
+            collector.stop_before(next, error);
+            return Ok(collector);
         }
         let page = api.storage().blocks_with_logs(&query.filter, next, end, LOG_INDEX_PAGE)?;
         for number in &page {
-            if let Err(error) = api.check_time(begun, first, *number) {
-                found.stop_before(*number, error);
-                return Ok(found);
+            if let Err(error) = api.check_time(started, first, *number) {
+                collector.stop_before(*number, error);
+                return Ok(collector);
             }
-            found.append(api, query, *number)?;
-            if found.stopped.is_some() {
-                return Ok(found);
+            collector.append(api, query, *number)?;
+            if collector.stopped.is_some() {
+                return Ok(collector);
             }
         }
         let done = page.last().filter(|_| page.len() >= LOG_INDEX_PAGE).copied().unwrap_or(end);
         next = done.saturating_add(1);
     }
-    Ok(found)
+    Ok(collector)
 }
 
-/// Logs found so far. Written at once, so that no block outlives its turn.
-struct Found {
+/// The logs that have been collected so far. They are serialized immediately, so that blocks do not stay in memory.
+struct LogCollector {
     json: Vec<u8>,
     logs: usize,
-    /// First block of the query.
+    /// The first block of the query.
     first: u64,
-    /// Last block whose logs are all here.
+    /// The last block whose logs are complete.
     done: u64,
-    /// The limit that ended the search before its last block.
+    /// The limit error that ended the search early, if any.
     stopped: Option<RpcError>,
     logs_max: usize,
     bytes_max: usize,
 }
 
-impl Found {
-    /// Adds the logs of a block, or stops before it.
+impl LogCollector {
+    /// Appends the logs of a block, or stops before the block if they exceed a limit.
     fn append(&mut self, api: &Api, query: &LogQuery, number: u64) -> Result<(), RpcError> {
         let Some(receipts) = api.storage().receipts(number)? else { return Ok(()) };
         let logs = matching(query, &receipts);
@@ -153,7 +157,8 @@ impl Found {
             return Ok(());
         }
         let Some(block) = api.storage().block(number)? else { return Ok(()) };
-        // A block is never split: one that exceeds the limits by itself is answered alone, as it could not be had otherwise.
+        // A block is never split. If it exceeds the limits by itself, it is returned alone, since it could not be
+        // fetched otherwise.
         let is_first = self.logs == 0;
         self.logs = self.logs.saturating_add(logs.len());
         if self.logs > self.logs_max && !is_first {
@@ -175,7 +180,7 @@ impl Found {
         Ok(())
     }
 
-    /// The logs of block `number` are too many: what comes before it can be had.
+    /// Stops before block `number`, whose logs would exceed `limit`.
     fn too_many(&mut self, limit: usize, unit: &'static str, number: u64) {
         let (limit, last) = (limit as u64, number.saturating_sub(1));
         self.stop_before(number, RpcError::LogResults { limit, unit, first: self.first, last });
@@ -185,22 +190,22 @@ impl Found {
         (self.done, self.stopped) = (number.saturating_sub(1), Some(error));
     }
 
-    fn answer(mut self) -> Result<Json, RpcError> {
+    fn finish(mut self) -> Result<Json, RpcError> {
         self.json.push(b']');
         let text = String::from_utf8(self.json).map_err(|e| RpcError::Internal { reason: e.to_string() })?;
         Ok(RawValue::from_string(text)?)
     }
 }
 
-/// Position of a log: transaction, place in its receipt, place in the block.
+/// The position of a log: the transaction index, the index in the receipt and the index in the block.
 pub(crate) type LogPosition = (usize, usize, u64);
 
-/// Goes over the logs of a block, and can stop between them.
+/// A resumable iterator over the logs of a block.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogCursor(LogPosition);
 
 impl LogCursor {
-    /// The next log, and where it is.
+    /// Returns the next log and its position.
     pub(crate) fn advance<'a>(&mut self, receipts: &'a [Receipt]) -> Option<(&'a Log, LogPosition)> {
         let (mut transaction, mut position, index) = self.0;
         loop {
@@ -214,18 +219,18 @@ impl LogCursor {
     }
 }
 
-/// A log of a block with everything around it.
+/// Returns the JSON form of a log in a block.
 pub(crate) fn log_json<'a>(block: &RecoveredBlock, receipts: &'a [Receipt], at: LogPosition) -> LogJson<'a> {
     let (transaction, position, index) = at;
     LogJson {
         log: &receipts[transaction].logs[position],
-        place: Place::of(block, transaction as u64),
+        location: BlockLocation::new(block, transaction as u64),
         transaction_hash: *block.block.body.transactions[transaction].tx_hash(),
         index,
     }
 }
 
-/// Positions of the matching logs.
+/// Returns the positions of the matching logs.
 pub(crate) fn matching(query: &LogQuery, receipts: &[Receipt]) -> Vec<LogPosition> {
     let all = receipts.iter().enumerate().flat_map(|(transaction, receipt)| {
         receipt.logs.iter().enumerate().map(move |(at, log)| (transaction, at, log))
@@ -238,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_at_the_limit_passes_and_one_past_it_is_refused() {
+    fn enforces_block_range_limit() {
         assert!(check_range(1, 100, 100).is_ok());
         assert_eq!(check_range(0, 100, 100).unwrap_err().code(), -32005);
         assert!(check_range(0, u64::MAX, u64::MAX).is_err());

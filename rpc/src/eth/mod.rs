@@ -1,4 +1,4 @@
-//! `eth_`: one file for each group of methods.
+//! The `eth` namespace, with one module per group of methods.
 mod accounts;
 mod blocks;
 mod call;

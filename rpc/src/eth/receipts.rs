@@ -1,13 +1,14 @@
-//! Receipts, those that are about to be there included.
+//! The methods that return receipts.
 //!
-//! ethers and viem ask for a receipt once, right after they sent the transaction, and then not before four seconds are
-//! over. Blocks come within a fraction of one, so the receipt of a transaction that can be in the next block is waited for.
-use super::transactions::place;
+//! ethers and viem request a receipt right after sending a transaction, and then wait four seconds before they poll
+//! again. Blocks take a fraction of a second, so the server holds the request if the transaction can be in the next
+//! block.
+use super::transactions::block_location;
 use crate::{
     RpcError,
     api::{Api, Cost, Json, Module, asynchronous, heavy, json},
     clients::{Budget, Caller},
-    convert::{Place, ReceiptJson},
+    convert::{BlockLocation, ReceiptJson},
     params::{Arguments, Fixed},
 };
 use alloy_primitives::B256;
@@ -21,7 +22,7 @@ use tokio::{
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     asynchronous(module, "eth_getTransactionReceipt", 1, Cost::Light, |params, api, extensions| async move {
         let hash = Arguments::new(&params, 1)?.required::<Fixed<32>>(0)?.into();
-        receipt(&api, &hash, Caller::of(&extensions).as_ref()).await
+        receipt(&api, &hash, Caller::from_extensions(&extensions).as_ref()).await
     })?;
     heavy(module, "eth_getBlockReceipts", 1, block_receipts)
 }
@@ -30,12 +31,13 @@ async fn receipt(api: &Api, hash: &B256, caller: Option<&Caller>) -> Result<Json
     if let Some(at) = api.storage().transaction_location(hash)? {
         return receipt_at(api, at);
     }
-    // A transaction leaves the pool when its block is stored and before that is announced: who finds it there, hears of it.
+    // A transaction leaves the pool after its block is stored and before the block is announced. Subscribing before
+    // checking the pool therefore cannot miss it.
     let heads = api.context.heads.subscribe();
-    let share = caller.map(|caller| caller.client().take(Budget::Receipts)).transpose();
-    let _share = match share {
-        Ok(share) if api.pool().is_pending(hash) => share,
-        _ => return found(api, hash),
+    let reservation = caller.map(|caller| caller.client().take(Budget::Receipts)).transpose();
+    let _reservation = match reservation {
+        Ok(reservation) if api.pool().is_pending(hash) => reservation,
+        _ => return stored_receipt(api, hash),
     };
     match wait_for_receipt(api, hash, heads, Instant::now() + api.limits.receipt_time_max).await? {
         Some(receipt) => Ok(receipt),
@@ -43,15 +45,15 @@ async fn receipt(api: &Api, hash: &B256, caller: Option<&Caller>) -> Result<Json
     }
 }
 
-fn found(api: &Api, hash: &B256) -> Result<Json, RpcError> {
+fn stored_receipt(api: &Api, hash: &B256) -> Result<Json, RpcError> {
     match api.storage().transaction_location(hash)? {
         Some(at) => receipt_at(api, at),
         None => json(&()),
     }
 }
 
-/// The receipt as soon as it is there; `None` if that is not before `deadline`. `heads` were listened to before the
-/// transaction could be in a block.
+/// Waits for a receipt, or returns `None` at `deadline`. The caller must have subscribed to `heads` before the
+/// transaction could be included.
 pub(super) async fn wait_for_receipt(
     api: &Api,
     hash: &B256,
@@ -69,11 +71,11 @@ pub(super) async fn wait_for_receipt(
     }
 }
 
-/// The receipt of a transaction whose place is known.
+/// Returns the receipt of the transaction at a known location.
 fn receipt_at(api: &Api, at: TransactionLocation) -> Result<Json, RpcError> {
     let Some((receipt, gas_before, logs_before)) = api.storage().receipt(at)? else { return json(&()) };
     let Some((transaction, sender)) = api.storage().transaction(at)? else { return json(&()) };
-    let Some(place) = place(api, at)? else { return json(&()) };
+    let Some(location) = block_location(api, at)? else { return json(&()) };
     let blob_gas_price = if transaction.is_eip4844() {
         let header = api.storage().header(at.block_number)?;
         header.map(|header| api.blob_gas_price(&header)).transpose()?.flatten()
@@ -84,7 +86,7 @@ fn receipt_at(api: &Api, at: TransactionLocation) -> Result<Json, RpcError> {
         receipt: &receipt,
         transaction: &transaction,
         sender,
-        place,
+        location,
         gas_before,
         logs_before,
         blob_gas_price,
@@ -96,7 +98,7 @@ fn block_receipts(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError
     receipts_json(api, &block, |_| true)
 }
 
-/// Receipts of a block, of the transactions whose positions are wanted.
+/// Serializes the receipts of the transactions whose index `is_wanted` accepts.
 pub(crate) fn receipts_json(
     api: &Api,
     block: &RecoveredBlock,
@@ -108,7 +110,7 @@ pub(crate) fn receipts_json(
     let has_free_gas = api.spec().has_free_gas();
     let (mut gas_before, mut logs_before) = (0, 0);
     let transactions = inner.body.transactions.iter().zip(senders);
-    let answer: Vec<ReceiptJson<'_>> = receipts
+    let selected: Vec<ReceiptJson<'_>> = receipts
         .iter()
         .zip(transactions)
         .enumerate()
@@ -117,7 +119,7 @@ pub(crate) fn receipts_json(
                 receipt,
                 transaction,
                 sender: *sender,
-                place: Place { has_free_gas, ..Place::of(block, position as u64) },
+                location: BlockLocation { has_free_gas, ..BlockLocation::new(block, position as u64) },
                 gas_before,
                 logs_before,
                 blob_gas_price,
@@ -127,5 +129,5 @@ pub(crate) fn receipts_json(
             is_wanted(position).then_some(json)
         })
         .collect();
-    json(&answer)
+    json(&selected)
 }

@@ -1,10 +1,10 @@
-//! `eth_simulateV1`: blocks that nobody decided, executed one on top of the other.
+//! `eth_simulateV1`, which executes a sequence of hypothetical blocks.
 use super::state::block;
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
     convert::{
-        BlockArguments, BlockJson, CallArguments, LogJson, Place, Quantity, StateArguments, Transactions,
+        BlockArguments, BlockJson, BlockLocation, CallArguments, LogJson, Quantity, StateArguments, Transactions,
         block_overrides, call_request, state_overrides,
     },
     limits::{SIMULATED_CALLS_MAX, SIMULATED_OUTPUT_BYTES_MAX},
@@ -19,19 +19,19 @@ use pervade_evm_ext::{
 use pervade_storage::RecoveredBlock;
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
-/// Code of a call that halted (Execution APIs).
+/// The error code of a call that halted (Execution APIs).
 const VM_ERROR: i32 = -32015;
-/// Code of a call that reverted.
+/// The error code of a call that reverted.
 const REVERTED: i32 = 3;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "eth_simulateV1", 2, simulate)
 }
 
-/// The first argument. Unknown fields are ignored, as geth ignores them.
+/// The first argument. Unknown fields are ignored, as in geth.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Payload {
+struct SimulationPayload {
     block_state_calls: Vec<BlockStateCall>,
     trace_transfers: bool,
     validation: bool,
@@ -57,7 +57,7 @@ impl BlockStateCall {
 }
 
 fn simulate(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let payload: Payload = arguments.required(0)?;
+    let payload: SimulationPayload = arguments.required(0)?;
     let blocks = payload.block_state_calls.len();
     if blocks == 0 {
         return Err(RpcError::InvalidParams { reason: "empty input" });
@@ -67,7 +67,7 @@ fn simulate(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     }
     let calls: usize = payload.block_state_calls.iter().flat_map(|block| &block.calls).map(Vec::len).sum();
     if calls > SIMULATED_CALLS_MAX {
-        return Err(RpcError::LimitExceeded { what: "calls of a simulation are", limit: SIMULATED_CALLS_MAX as u64 });
+        return Err(RpcError::LimitExceeded { what: "calls per simulation are", limit: SIMULATED_CALLS_MAX as u64 });
     }
     let (base, view) = api.header_and_view(block(arguments, 1)?)?;
     let requests =
@@ -86,12 +86,12 @@ fn simulate(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let transactions = if payload.return_full_transactions { Transactions::Full } else { Transactions::Hashes };
     let blocks = run(&environment, requests)?;
     let has_free_gas = api.spec().has_free_gas();
-    let answer = blocks.iter().map(|simulated| SimulatedBlockJson { simulated, transactions, has_free_gas });
-    let blocks: Vec<_> = answer.collect();
+    let serializable = blocks.iter().map(|simulated| SimulatedBlockJson { simulated, transactions, has_free_gas });
+    let blocks: Vec<_> = serializable.collect();
     json(&blocks)
 }
 
-/// A block with what its calls came to.
+/// The JSON form of a simulated block with the results of its calls.
 struct SimulatedBlockJson<'a> {
     simulated: &'a SimulatedBlock,
     transactions: Transactions,
@@ -124,15 +124,15 @@ struct CallJson<'a> {
 impl Serialize for CallJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let SimulatedCall { result, .. } = self.call;
-        let nothing = Bytes::new();
+        let empty = Bytes::new();
         let (output, error) = match &result.outcome {
             CallOutcome::Success { output } => (output, None),
-            CallOutcome::Revert { output } => {
-                let message = RpcError::reverted(output.clone()).to_string();
-                (&nothing, Some(CallError { message, code: REVERTED, data: Some(output) }))
+            CallOutcome::Revert { output, diagnostic } => {
+                let message = RpcError::reverted(output.clone(), diagnostic.as_deref()).to_string();
+                (&empty, Some(CallError { message, code: REVERTED, data: Some(output) }))
             }
             CallOutcome::Halt { message, .. } => {
-                (&nothing, Some(CallError { message: message.clone(), code: VM_ERROR, data: None }))
+                (&empty, Some(CallError { message: message.clone(), code: VM_ERROR, data: None }))
             }
         };
         let mut map = serializer.serialize_map(None)?;
@@ -164,10 +164,10 @@ impl Serialize for Logs<'_> {
         let position = usize::try_from(index).unwrap_or(usize::MAX);
         let transaction_hash =
             block.block.body.transactions.get(position).map(|transaction| *transaction.tx_hash()).unwrap_or_default();
-        let place = Place::of(block, index);
+        let location = BlockLocation::new(block, index);
         serializer.collect_seq(call.logs.iter().map(|(index, log)| LogJson {
             log,
-            place,
+            location,
             transaction_hash,
             index: *index,
         }))

@@ -1,4 +1,4 @@
-//! Accounts and their storage.
+//! The methods that read accounts and their storage.
 use crate::{
     RpcError,
     api::{Api, Json, Module, json, state},
@@ -34,12 +34,12 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     state(module, "eth_getStorageValues", 2, 1, storage_values)
 }
 
-/// The block argument at `index`, the head by default.
+/// Parses the block argument at `index`. The default is the head.
 pub(super) fn block(arguments: &Arguments<'_>, index: usize) -> Result<BlockId, RpcError> {
     Ok(arguments.optional(index)?.unwrap_or(BlockId::LATEST))
 }
 
-/// The first argument as an address.
+/// Parses the first argument as an address.
 pub(super) fn address(arguments: &Arguments<'_>) -> Result<Address, RpcError> {
     Ok(arguments.required::<Fixed<20>>(0)?.into())
 }
@@ -55,8 +55,8 @@ fn transaction_count(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
 }
 
 fn storage_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let wanted: BTreeMap<Fixed<20>, Vec<Slot>> = arguments.required(0)?;
-    let count: usize = wanted.values().map(Vec::len).sum();
+    let requested: BTreeMap<Fixed<20>, Vec<Slot>> = arguments.required(0)?;
+    let count: usize = requested.values().map(Vec::len).sum();
     if count == 0 {
         return Err(RpcError::InvalidParams { reason: "empty request" });
     }
@@ -64,12 +64,12 @@ fn storage_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError
         return Err(RpcError::InvalidParams { reason: "too many slots (max 1024)" });
     }
     let view = api.view(block(arguments, 1)?)?;
-    let mut answer = BTreeMap::new();
-    for (address, slots) in wanted {
+    let mut by_address = BTreeMap::new();
+    for (address, slots) in requested {
         let address = Address::from(address);
         let values: Result<Vec<Hex256>, RpcError> =
             slots.iter().map(|slot| Ok(Hex256(view.storage(&address, &slot.value)?))).collect();
-        answer.insert(address, values?);
+        by_address.insert(address, values?);
     }
-    json(&answer)
+    json(&by_address)
 }

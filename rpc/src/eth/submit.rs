@@ -1,7 +1,8 @@
-//! Transactions in: `eth_sendRawTransaction` and, waiting for the receipt, `eth_sendRawTransactionSync` (EIP-7966).
+//! Submits transactions with `eth_sendRawTransaction` and `eth_sendRawTransactionSync` (EIP-7966), which also waits for
+//! the receipt.
 //!
-//! The first is the hottest method of a node. It does nothing but turn hex into bytes and hand them to the pool, whose
-//! answer means that the transaction is on disk; calls of one batch run together and share one write of the journal.
+//! `eth_sendRawTransaction` is the node's hottest method. It only decodes the hex and passes the bytes to the pool,
+//! which returns once the transaction is on disk. The calls of a batch run concurrently and share one journal write.
 use super::receipts::wait_for_receipt;
 use crate::{
     RpcError,
@@ -28,7 +29,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     })
 }
 
-/// Into the pool and, once it is on disk there, to the network.
+/// Adds a transaction to the pool and, once it is durable, broadcasts it.
 pub(super) async fn submit(api: &Api, encoded: Bytes) -> Result<B256, RpcError> {
     let Some(cluster) = &api.context.cluster else { return Ok(api.pool().submit(encoded).await?) };
     let hash = api.pool().submit(encoded.clone()).await?;
@@ -36,9 +37,9 @@ pub(super) async fn submit(api: &Api, encoded: Bytes) -> Result<B256, RpcError> 
     Ok(hash)
 }
 
-/// The first argument as bytes, if it is not suspiciously dear.
+/// Parses the first argument as an encoded transaction, and checks it against the fee cap.
 fn encoded(api: &Api, params: &Params<'_>, arguments_max: usize) -> Result<Bytes, RpcError> {
-    // One pass over the text in the usual case; the slower way knows what is wrong.
+    // The fast path parses in one pass. The fallback produces a precise error.
     let Data(encoded) = match params.parse::<(Data,)>() {
         Ok((data,)) => data,
         Err(_) => Arguments::new(params, arguments_max)?.required(0)?,
@@ -53,11 +54,12 @@ fn encoded(api: &Api, params: &Params<'_>, arguments_max: usize) -> Result<Bytes
     Ok(encoded)
 }
 
-/// The most gas fee that an encoded transaction can cost: gas limit times price, read without decoding the rest.
-/// `None` for what is no transaction; the pool says so.
+/// Returns an encoded transaction's gas limit times its price, without decoding the other fields. Returns `None` for
+/// invalid input, which the pool then rejects.
 fn fee_max(encoded: &[u8]) -> Option<U256> {
     let (first, typed) = encoded.split_first()?;
-    // Fields before the price: nonce; chain id and nonce; chain id, nonce and tip.
+    // The price follows the nonce (legacy), the chain ID and nonce (type 1), or the chain ID, nonce and tip (types 2 to
+    // 4).
     let (mut fields, skipped) = match first {
         0x01 => (typed, 2),
         0x02..=0x04 => (typed, 3),
@@ -65,7 +67,7 @@ fn fee_max(encoded: &[u8]) -> Option<U256> {
     };
     fields = Header::decode_bytes(&mut fields, true).ok()?;
     if *first == 0x03 && fields.first().is_some_and(|byte| *byte >= 0xc0) {
-        // With its sidecar, a blob transaction is itself a list inside the list.
+        // A blob transaction with a sidecar nests the transaction in another list.
         fields = Header::decode_bytes(&mut fields, true).ok()?;
     }
     for _ in 0..skipped {
@@ -92,7 +94,7 @@ fn wait_time(arguments: &Arguments<'_>, limits: &RpcLimits) -> Result<Duration, 
 }
 
 async fn submit_and_wait(api: Arc<Api>, encoded: Bytes, wait: Duration) -> Result<Json, RpcError> {
-    // Listening begins before the transaction can be in a block.
+    // Subscribe before the transaction can be included.
     let heads = api.context.heads.subscribe();
     let started = Instant::now();
     let hash = submit(&api, encoded).await?;
@@ -117,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dearest_fee_is_read_from_every_type() {
+    fn reads_maximum_fee_of_every_transaction_type() {
         let sig = Signature::new(U256::from(1), U256::from(2), false);
         let (gas_limit, price) = (21_000, 7_000_000_000u128);
         let legacy = TxLegacy { gas_limit, gas_price: price, nonce: 300, ..Default::default() };
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_has_a_default_and_a_limit() {
+    fn sync_timeout_has_default_and_maximum() {
         let limits = RpcLimits::default();
         let wait = |params| wait_time(&Arguments::new(&Params::new(Some(params)), 2).unwrap(), &limits);
         assert_eq!(wait("[\"0x\"]").unwrap(), limits.sync_time_default);
@@ -150,7 +152,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_fee_reader_panic(bytes: Vec<u8>) {
+        fn fee_parser_does_not_panic_on_arbitrary_input(bytes: Vec<u8>) {
             let _ = fee_max(&bytes);
         }
     }

@@ -1,4 +1,4 @@
-//! `eth_subscribe`: new heads, logs and pooled transactions over a WebSocket.
+//! `eth_subscribe`, which streams new heads, logs and pending transactions over a WebSocket.
 use super::logs::{LogCursor, LogPosition, log_json};
 use crate::{
     RpcError,
@@ -6,7 +6,7 @@ use crate::{
     convert::{HeaderJson, TransactionJson},
     log_query::{Blocks, LogArguments, LogQuery},
     params::{Arguments, Text},
-    subscription::{End, Lag, Subscriber, ended, once, serve},
+    subscription::{LagPolicy, Subscriber, SubscriptionEnd, log_end, once, serve},
 };
 use jsonrpsee::{
     Extensions, PendingSubscriptionSink,
@@ -21,30 +21,30 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     subscription(module, ["eth_subscribe", "eth_subscription", "eth_unsubscribe"], subscribe)
 }
 
-enum Kind {
+enum EthSubscription {
     Heads,
     Logs(LogQuery),
     Transactions {
         full: bool,
     },
-    /// Never tells anything: the node is never behind.
+    /// A subscription that is accepted for compatibility and never sends a notification.
     Syncing,
 }
 
-fn kind(params: &Params<'_>) -> Result<Kind, RpcError> {
+fn kind(params: &Params<'_>) -> Result<EthSubscription, RpcError> {
     let arguments = Arguments::new(params, 2)?;
     let Text(kind) = arguments.required(0)?;
     Ok(match &*kind {
-        "newHeads" => Kind::Heads,
+        "newHeads" => EthSubscription::Heads,
         "logs" => {
             let query = LogQuery::new(arguments.optional::<LogArguments>(1)?.unwrap_or_default())?;
             if let Blocks::Hash(_) = query.blocks {
-                return Err(RpcError::argument(1, "a subscription watches new blocks, not one block's hash"));
+                return Err(RpcError::argument(1, "a subscription follows new blocks and cannot have a block hash"));
             }
-            Kind::Logs(query)
+            EthSubscription::Logs(query)
         }
-        "newPendingTransactions" => Kind::Transactions { full: arguments.optional(1)?.unwrap_or(false) },
-        "syncing" => Kind::Syncing,
+        "newPendingTransactions" => EthSubscription::Transactions { full: arguments.optional(1)?.unwrap_or(false) },
+        "syncing" => EthSubscription::Syncing,
         _ => return Err(RpcError::UnknownSubscription { kind: kind.into_owned(), namespace: "eth" }),
     })
 }
@@ -54,29 +54,31 @@ async fn subscribe(params: Params<'static>, pending: PendingSubscriptionSink, ap
         Ok(admitted) => admitted,
         Err(error) => return pending.reject(ErrorObjectOwned::from(error)).await,
     };
-    // The feed begins before the client knows of it: nothing between the two is lost.
+    // Subscribe to the feeds before accepting, so that nothing is missed in between.
     let heads = api.context.heads.subscribe();
     let transactions = api.pool().subscribe();
     let Ok(sink) = pending.accept().await else { return };
     let time_max = api.limits.ws_send_time_max;
     let end = match kind {
-        Kind::Heads => serve(&sink, &subscriber, time_max, heads, Lag::Ends, once, |head, ()| header(head)).await,
-        Kind::Logs(query) => {
+        EthSubscription::Heads => {
+            serve(&sink, &subscriber, time_max, heads, LagPolicy::Ends, once, |head, ()| header(head)).await
+        }
+        EthSubscription::Logs(query) => {
             let next = move |head: &ExecutedBlock, cursor: &mut LogCursor| Ok(next_log(&query, head, cursor));
             let write = |head: &ExecutedBlock, at| json(&log_json(&head.block, &head.receipts, at));
-            serve(&sink, &subscriber, time_max, heads, Lag::Ends, next, write).await
+            serve(&sink, &subscriber, time_max, heads, LagPolicy::Ends, next, write).await
         }
-        Kind::Transactions { full } => {
+        EthSubscription::Transactions { full } => {
             drop(heads);
             let write = move |pooled: &PooledTransaction, ()| transaction(pooled, full);
-            serve(&sink, &subscriber, time_max, transactions, Lag::Skips, once, write).await
+            serve(&sink, &subscriber, time_max, transactions, LagPolicy::Skips, once, write).await
         }
-        Kind::Syncing => {
+        EthSubscription::Syncing => {
             sink.closed().await;
-            End::Closed
+            SubscriptionEnd::Closed
         }
     };
-    ended(&sink, &end);
+    log_end(&sink, &end);
 }
 
 fn header(head: &ExecutedBlock) -> Result<Json, RpcError> {
@@ -85,13 +87,13 @@ fn header(head: &ExecutedBlock) -> Result<Json, RpcError> {
 
 fn transaction(pooled: &PooledTransaction, full: bool) -> Result<Json, RpcError> {
     if full {
-        json(&TransactionJson { transaction: &pooled.transaction, sender: pooled.sender, place: None })
+        json(&TransactionJson { transaction: &pooled.transaction, sender: pooled.sender, location: None })
     } else {
         json(&pooled.hash)
     }
 }
 
-/// The next log of a block that a query asks for.
+/// Returns the position of the block's next log that matches the query.
 fn next_log(query: &LogQuery, head: &ExecutedBlock, cursor: &mut LogCursor) -> Option<LogPosition> {
     let header = head.block.header();
     let can_match = || query.clamp(header.number, header.number).is_some() && query.can_match(&header.logs_bloom);
@@ -111,15 +113,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_and_their_arguments() {
-        let of = |text| kind(&Params::new(Some(text)));
-        assert!(matches!(of("[\"newHeads\"]"), Ok(Kind::Heads)));
-        assert!(matches!(of("[\"newPendingTransactions\", true]"), Ok(Kind::Transactions { full: true })));
-        assert!(matches!(of("[\"logs\", {\"topics\":[null]}]"), Ok(Kind::Logs(_))));
-        assert!(matches!(of("[\"logs\"]"), Ok(Kind::Logs(_))));
-        assert_eq!(of("[\"newTails\"]").err().unwrap().code(), -32601);
-        for wrong in ["[]", "[5]", "[\"logs\", 5]", "[\"newPendingTransactions\", \"yes\"]", "{}", "[\"logs\",{},{}]"] {
-            assert_eq!(of(wrong).err().unwrap().code(), -32602, "{wrong}");
+    fn parses_subscription_types_and_arguments() {
+        let parse = |text| kind(&Params::new(Some(text)));
+        assert!(matches!(parse("[\"newHeads\"]"), Ok(EthSubscription::Heads)));
+        assert!(matches!(
+            parse("[\"newPendingTransactions\", true]"),
+            Ok(EthSubscription::Transactions { full: true })
+        ));
+        assert!(matches!(parse("[\"logs\", {\"topics\":[null]}]"), Ok(EthSubscription::Logs(_))));
+        assert!(matches!(parse("[\"logs\"]"), Ok(EthSubscription::Logs(_))));
+        assert_eq!(parse("[\"newTails\"]").err().unwrap().code(), -32601);
+        for invalid in ["[]", "[5]", "[\"logs\", 5]", "[\"newPendingTransactions\", \"yes\"]", "{}", "[\"logs\",{},{}]"]
+        {
+            assert_eq!(parse(invalid).err().unwrap().code(), -32602, "{invalid}");
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Transactions, as JSON and as they were signed.
+//! The methods that return transactions, as JSON or in their signed encoding.
 use super::blocks::{by_hash, by_number};
 use crate::{
     RpcError,
     api::{Api, Json, Module, json, light},
     block_id::BlockId,
-    convert::{Place, TransactionJson},
+    convert::{BlockLocation, TransactionJson},
     params::{Arguments, Fixed, Number64},
 };
 use alloy_eips::eip2718::Encodable2718;
@@ -31,13 +31,13 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     })
 }
 
-/// The first argument as a transaction's hash.
+/// Parses the first argument as a transaction hash.
 fn hash(arguments: &Arguments<'_>) -> Result<B256, RpcError> {
     Ok(arguments.required::<Fixed<32>>(0)?.into())
 }
 
 fn transaction(api: &Api, hash: &B256) -> Result<Json, RpcError> {
-    // The pool first: it lets go of a transaction after the block that has it is stored, so that one of the two knows it.
+    // Read the pool first. It drops a transaction only after its block is stored, so one of the two always has it.
     let pooled = api.pool().get(hash);
     if let Some(at) = api.storage().transaction_location(hash)? {
         return transaction_at(api, at);
@@ -45,11 +45,11 @@ fn transaction(api: &Api, hash: &B256) -> Result<Json, RpcError> {
     json(&pooled.as_ref().map(|pooled| TransactionJson {
         transaction: &pooled.transaction,
         sender: pooled.sender,
-        place: None,
+        location: None,
     }))
 }
 
-/// The transaction of this hash as it was signed (EIP-2718), in a block or in the pool.
+/// Returns the signed encoding (EIP-2718) of a transaction in a block or in the pool.
 pub(crate) fn raw_transaction(api: &Api, hash: &B256) -> Result<Option<Bytes>, RpcError> {
     let pooled = api.pool().get(hash);
     Ok(match api.storage().transaction_location(hash)? {
@@ -87,20 +87,20 @@ fn raw_transaction_in(api: &Api, arguments: &Arguments<'_>, id: BlockId) -> Resu
 
 fn transaction_at(api: &Api, at: TransactionLocation) -> Result<Json, RpcError> {
     let Some((transaction, sender)) = api.storage().transaction(at)? else { return json(&()) };
-    let Some(place) = place(api, at)? else { return json(&()) };
-    json(&TransactionJson { transaction: &transaction, sender, place: Some(place) })
+    let Some(location) = block_location(api, at)? else { return json(&()) };
+    json(&TransactionJson { transaction: &transaction, sender, location: Some(location) })
 }
 
-/// What a transaction's block says of it.
-pub(super) fn place(api: &Api, at: TransactionLocation) -> Result<Option<Place>, RpcError> {
+/// Returns the block fields that the JSON of a transaction needs.
+pub(super) fn block_location(api: &Api, at: TransactionLocation) -> Result<Option<BlockLocation>, RpcError> {
     let has_free_gas = api.spec().has_free_gas();
     let head = api.storage().head();
     if head.number() == at.block_number {
-        return Ok(Some(Place { has_free_gas, ..Place::of(&head, u64::from(at.index)) }));
+        return Ok(Some(BlockLocation { has_free_gas, ..BlockLocation::new(&head, u64::from(at.index)) }));
     }
     let Some(header) = api.storage().header(at.block_number)? else { return Ok(None) };
     let Some(block_hash) = api.storage().block_hash(at.block_number)? else { return Ok(None) };
-    Ok(Some(Place {
+    Ok(Some(BlockLocation {
         block_hash,
         block_number: at.block_number,
         timestamp: header.timestamp,

@@ -1,9 +1,9 @@
-//! Blocks as Otterscan lists them: without what it does not show.
+//! The block methods of Otterscan, which omit the fields that it does not display.
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json, light, not_found},
     block_id::{BlockId, BlockNumber},
-    convert::{BlockJson, HeaderJson, Place, Quantity, TransactionJson, Transactions},
+    convert::{BlockJson, BlockLocation, HeaderJson, Quantity, TransactionJson, Transactions},
     eth::receipts_json,
     params::{Arguments, Fixed, Number64},
 };
@@ -14,11 +14,11 @@ use pervade_storage::RecoveredBlock;
 use serde_json::{Value, json as value};
 use std::sync::Arc;
 
-/// Bytes of calldata that a list shows: the selector, `0x` included.
+/// The number of calldata characters that a list shows: `0x` and the selector.
 const INPUT_TEXT_MAX: usize = 10;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
-    // The first question of all: it tells nodes with Otterscan's methods from others.
+    // Otterscan calls this first, to detect whether the node supports it.
     light(module, "erigon_getHeaderByNumber", 1, |api, arguments| {
         let block = api.block(by_number(arguments)?)?;
         json(&block.as_ref().map(|block| HeaderJson { header: block.header(), hash: block.hash }))
@@ -34,11 +34,11 @@ fn block(api: &Api, id: BlockId) -> Result<Arc<RecoveredBlock>, RpcError> {
     api.block(id)?.ok_or_else(|| not_found(id))
 }
 
-/// A block without its transactions.
+/// Serializes a block without its transactions.
 fn block_json(api: &Api, block: &RecoveredBlock) -> Result<Value, RpcError> {
     let (transactions, has_free_gas) = (Transactions::Hashes, api.spec().has_free_gas());
     let mut json = serde_json::to_value(BlockJson { block, transactions, has_free_gas })?;
-    // A number, as Otterscan shows it.
+    // Otterscan expects a JSON number here.
     json["transactionCount"] = block.senders.len().into();
     json["logsBloom"] = Value::Null;
     if let Some(fields) = json.as_object_mut() {
@@ -47,15 +47,16 @@ fn block_json(api: &Api, block: &RecoveredBlock) -> Result<Value, RpcError> {
     Ok(json)
 }
 
-/// The transaction at a position of a block.
+/// Serializes the transaction at an index of a block.
 pub(super) fn transaction_json(api: &Api, block: &RecoveredBlock, position: usize) -> Result<Value, RpcError> {
-    let place = Place { has_free_gas: api.spec().has_free_gas(), ..Place::of(block, position as u64) };
+    let location =
+        BlockLocation { has_free_gas: api.spec().has_free_gas(), ..BlockLocation::new(block, position as u64) };
     let (transaction, sender) = (&block.block.body.transactions[position], block.senders[position]);
-    Ok(serde_json::to_value(TransactionJson { transaction, sender, place: Some(place) })?)
+    Ok(serde_json::to_value(TransactionJson { transaction, sender, location: Some(location) })?)
 }
 
 fn details(api: &Api, block: &RecoveredBlock) -> Result<Json, RpcError> {
-    let shown = block_json(api, block)?;
+    let serialized = block_json(api, block)?;
     let receipts = api.storage().receipts(block.number())?.unwrap_or_default();
     let base_fee = block.header().base_fee_per_gas;
     let (mut fees, mut gas_before) = (U256::ZERO, 0);
@@ -65,26 +66,26 @@ fn details(api: &Api, block: &RecoveredBlock) -> Result<Json, RpcError> {
         let price = if api.spec().has_free_gas() { 0 } else { transaction.effective_gas_price(base_fee) };
         fees = fees.saturating_add(U256::from(price).saturating_mul(U256::from(gas_used)));
     }
-    // Nothing is issued: blocks of validators have no reward.
+    // Pervade has no block rewards.
     let issuance = value!({ "blockReward": "0x0", "uncleReward": "0x0", "issuance": "0x0" });
-    json(&value!({ "block": shown, "issuance": issuance, "totalFees": Quantity(fees) }))
+    json(&value!({ "block": serialized, "issuance": issuance, "totalFees": Quantity(fees) }))
 }
 
-/// A page of a block's transactions. Page 0 has the last ones.
+/// Returns a page of a block's transactions. Page 0 has the last transactions.
 fn transactions(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let block = block(api, by_number(arguments)?)?;
     let (page, size) = (number(arguments, 1)?, number(arguments, 2)?);
     let end = block.senders.len().saturating_sub(page.saturating_mul(size));
     let range = end.saturating_sub(size)..end;
-    // Only the page is written: a block may have a hundred thousand.
-    let mut shown = range.clone().map(|at| transaction_json(api, &block, at)).collect::<Result<Vec<_>, _>>()?;
-    for transaction in &mut shown {
+    // Serialize only the page, because a block can have 100,000 transactions.
+    let mut serialized = range.clone().map(|at| transaction_json(api, &block, at)).collect::<Result<Vec<_>, _>>()?;
+    for transaction in &mut serialized {
         if let Some(input) = transaction["input"].as_str().and_then(|input| input.get(..INPUT_TEXT_MAX)) {
             transaction["input"] = value!(input);
         }
     }
     let mut full = block_json(api, &block)?;
-    full["transactions"] = shown.into();
+    full["transactions"] = serialized.into();
     let mut receipts = serde_json::to_value(receipts_json(api, &block, |at| range.contains(&at))?)?;
     for receipt in receipts.as_array_mut().into_iter().flatten() {
         (receipt["logs"], receipt["logsBloom"]) = (Value::Null, Value::Null);
@@ -92,13 +93,13 @@ fn transactions(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> 
     json(&value!({ "fullblock": full, "receipts": receipts }))
 }
 
-/// The first argument as a tag or number.
+/// Parses the first argument as a block tag or number.
 fn by_number(arguments: &Arguments<'_>) -> Result<BlockId, RpcError> {
     let plain = arguments.required::<u64>(0).map(BlockNumber::Number);
     plain.or_else(|_| arguments.required(0)).map(BlockId::Number)
 }
 
-/// Otterscan sends plain numbers, other clients quantities.
+/// Parses a number. Otterscan sends JSON numbers, and other clients send hex quantities.
 pub(super) fn number(arguments: &Arguments<'_>, index: usize) -> Result<usize, RpcError> {
     if let Ok(plain) = arguments.required::<u64>(index) {
         return usize::try_from(plain).map_err(|_| RpcError::argument(index, "too large"));

@@ -1,4 +1,4 @@
-//! `ots_`: what the explorer Otterscan asks beside Ethereum's methods (API level 8). Off unless an operator turns it on.
+//! The `ots` namespace (API level 8), which the Otterscan block explorer needs. It is disabled by default.
 mod blocks;
 mod search;
 
@@ -15,7 +15,7 @@ use pervade_evm_ext::{call_entries, contract_creation, internal_operations};
 use pervade_storage::{StateReader, StateView, StorageError};
 use serde_json::json as value;
 
-/// Version of the interface.
+/// The supported version of the Otterscan API.
 const API_LEVEL: u8 = 8;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -52,7 +52,7 @@ fn has_code(view: &StateView, address: &Address) -> Result<bool, StorageError> {
     Ok(view.account(address)?.is_some_and(|account| account.code_hash != KECCAK256_EMPTY))
 }
 
-/// What a failed transaction returned; nothing for one that succeeded.
+/// Returns the revert data of a failed transaction, or empty bytes for a successful one.
 fn transaction_error(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let (block, index) = locate(api, &hash(arguments)?)?.ok_or(RpcError::TransactionNotFound)?;
     let receipts = api.storage().receipts(block.number())?.unwrap_or_default();
@@ -62,20 +62,22 @@ fn transaction_error(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
     json(&replay(api, &block, |environment| call_entries(environment, &block, index))?.1)
 }
 
-/// The first block after whose state something holds that holds from then on. Looks at as many states as a number of
-/// blocks has bits; all of them must be kept.
-fn first_block(api: &Api, holds: impl Fn(&StateView) -> Result<bool, StorageError>) -> Result<Option<u64>, RpcError> {
+/// Finds the first block whose state satisfies a monotonic predicate, by binary search over the retained states.
+fn first_block(
+    api: &Api,
+    predicate: impl Fn(&StateView) -> Result<bool, StorageError>,
+) -> Result<Option<u64>, RpcError> {
     let (mut before, mut since) = (api.storage().first_state(), api.storage().head().number());
-    if !holds(&api.storage().view_at(since)?)? {
+    if !predicate(&api.storage().view_at(since)?)? {
         return Ok(None);
     }
-    if holds(&api.storage().view_at(before)?)? {
-        // In the genesis, or before the history that this node keeps.
+    if predicate(&api.storage().view_at(before)?)? {
+        // The predicate became true in genesis or before the oldest retained state.
         return Ok((before == 0).then_some(0));
     }
     while since.saturating_sub(before) > 1 {
         let middle = before.midpoint(since);
-        if holds(&api.storage().view_at(middle)?)? { since = middle } else { before = middle }
+        if predicate(&api.storage().view_at(middle)?)? { since = middle } else { before = middle }
     }
     Ok(Some(since))
 }
@@ -87,21 +89,21 @@ fn by_sender_and_nonce(api: &Api, arguments: &Arguments<'_>) -> Result<Json, Rpc
         return json(&());
     };
     let mut transactions = block.block.body.transactions.iter().zip(&block.senders);
-    let found = transactions.find(|(it, from)| **from == sender && (**it).nonce() == nonce);
-    json(&found.map(|(it, _)| *it.tx_hash()))
+    let found = transactions.find(|(transaction, from)| **from == sender && (**transaction).nonce() == nonce);
+    json(&found.map(|(transaction, _)| *transaction.tx_hash()))
 }
 
 fn contract_creator(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let contract = address(arguments)?;
-    // Nobody created the contracts of block 0.
+    // Genesis contracts have no creator.
     let number = first_block(api, |view| has_code(view, &contract))?.filter(|number| *number > 0);
     let Some(block) = number.map(|number| api.storage().block(number)).transpose()?.flatten() else {
         return json(&());
     };
     let creation = replay(api, &block, |environment| contract_creation(environment, &block, contract))?;
-    let answer = creation.and_then(|(index, creator)| {
+    let creator_json = creation.and_then(|(index, creator)| {
         let transaction = block.block.body.transactions.get(index)?;
         Some(value!({ "hash": transaction.tx_hash(), "creator": creator }))
     });
-    json(&answer)
+    json(&creator_json)
 }

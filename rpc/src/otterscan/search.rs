@@ -1,4 +1,4 @@
-//! An account's transactions, newest first: blocks are read one after the other, as there is no index by account.
+//! Searches an account's transactions, newest first. There is no index by account, so blocks are scanned sequentially.
 use super::{
     address,
     blocks::{number, transaction_json},
@@ -23,7 +23,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let newest = if before == 0 { head } else { before.saturating_sub(1).min(head) };
         let (mut pages, ended) = search(api, arguments, (api.storage().first_block()..=newest).rev())?;
         pages.iter_mut().for_each(|page| page.reverse());
-        answer(pages, before == 0, ended)
+        page_response(pages, before == 0, ended)
     })?;
     heavy(module, "ots_searchTransactionsAfter", 3, |api, arguments| {
         let after = number(arguments, 1)? as u64;
@@ -32,32 +32,32 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let (mut pages, ended) = search(api, arguments, first..=api.storage().head().number())?;
         pages.reverse();
         pages.iter_mut().for_each(|page| page.reverse());
-        answer(pages, ended, after == 0)
+        page_response(pages, ended, after == 0)
     })
 }
 
-/// A transaction with its receipt.
-type Found = (Value, Value);
+/// A serialized transaction and its receipt.
+type TransactionWithReceipt = (Value, Value);
 
-/// Transactions that an account sent or got, or that created it, by block, until a page is full. Blocks are not split. Also
-/// whether the blocks ended first.
+/// Collects the transactions that an account sent, received or was created by, grouped by block, until a page is full.
+/// Blocks are not split. The flag is `true` if the search ran out of blocks.
 fn search(
     api: &Api,
     arguments: &Arguments<'_>,
     numbers: impl Iterator<Item = u64>,
-) -> Result<(Vec<Vec<Found>>, bool), RpcError> {
-    let (wanted, size) = (address(arguments)?, number(arguments, 2)?.min(OTTERSCAN_PAGE_MAX));
-    let begun = Instant::now();
+) -> Result<(Vec<Vec<TransactionWithReceipt>>, bool), RpcError> {
+    let (account, size) = (address(arguments)?, number(arguments, 2)?.min(OTTERSCAN_PAGE_MAX));
+    let started = Instant::now();
     let (mut pages, mut count) = (Vec::new(), 0);
     for number in numbers {
         if count >= size {
             return Ok((pages, false));
         }
-        if begun.elapsed() > api.limits.call_time_max {
-            let reason = format!("search stopped at block {number}: the node has no index of accounts");
+        if started.elapsed() > api.limits.call_time_max {
+            let reason = format!("search timed out at block {number}; the node has no index by account");
             return if pages.is_empty() { Err(RpcError::Execution { reason }) } else { Ok((pages, false)) };
         }
-        let found = in_block(api, number, &wanted)?;
+        let found = in_block(api, number, &account)?;
         if !found.is_empty() {
             count += found.len();
             pages.push(found);
@@ -66,14 +66,14 @@ fn search(
     Ok((pages, true))
 }
 
-fn in_block(api: &Api, number: u64, wanted: &Address) -> Result<Vec<Found>, RpcError> {
+fn in_block(api: &Api, number: u64, account: &Address) -> Result<Vec<TransactionWithReceipt>, RpcError> {
     let Some(block) = api.storage().block(number)? else { return Ok(Vec::new()) };
     let concerns = |position: usize| {
         let transaction = &block.block.body.transactions[position];
         let sender = block.senders[position];
-        sender == *wanted
-            || transaction.to() == Some(*wanted)
-            || (transaction.is_create() && sender.create(transaction.nonce()) == *wanted)
+        sender == *account
+            || transaction.to() == Some(*account)
+            || (transaction.is_create() && sender.create(transaction.nonce()) == *account)
     };
     let positions: Vec<usize> = (0..block.senders.len()).filter(|position| concerns(*position)).collect();
     if positions.is_empty() {
@@ -90,7 +90,7 @@ fn in_block(api: &Api, number: u64, wanted: &Address) -> Result<Vec<Found>, RpcE
         .collect()
 }
 
-fn answer(pages: Vec<Vec<Found>>, first_page: bool, last_page: bool) -> Result<Json, RpcError> {
+fn page_response(pages: Vec<Vec<TransactionWithReceipt>>, first_page: bool, last_page: bool) -> Result<Json, RpcError> {
     let (txs, receipts): (Vec<Value>, Vec<Value>) = pages.into_iter().flatten().unzip();
     json(&value!({ "txs": txs, "receipts": receipts, "firstPage": first_page, "lastPage": last_page }))
 }

@@ -1,18 +1,18 @@
-//! Why calls fail, each with an example: codes and words are those of the program.
+//! The documented errors. Each has an example, so the codes and messages in the reference come from the code.
 use crate::RpcError;
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_evm_ext::{SimulationError, TraceError, TransactionRule};
 use pervade_storage::StorageError;
 use pervade_txpool::PoolError;
 
-/// A reason by its name in `methods.txt`.
-pub(super) struct Failure {
+/// A documented error, with the name that `methods.txt` uses for it.
+pub(super) struct DocumentedError {
     pub(super) name: &'static str,
     pub(super) when: &'static str,
     example: fn() -> RpcError,
 }
 
-impl Failure {
+impl DocumentedError {
     pub(super) fn code(&self) -> i32 {
         (self.example)().code()
     }
@@ -22,81 +22,87 @@ impl Failure {
     }
 }
 
-const fn failure(name: &'static str, when: &'static str, example: fn() -> RpcError) -> Failure {
-    Failure { name, when, example }
+const fn failure(name: &'static str, when: &'static str, example: fn() -> RpcError) -> DocumentedError {
+    DocumentedError { name, when, example }
 }
 
-/// Any call may fail so: by its name, its parameters, or, if it is a heavy one, by those that wait before it.
-pub(super) static GENERAL: [Failure; 3] = [
-    failure("method", "There is no such method, or its namespace is not served here.", || RpcError::MethodNotFound {
+/// The errors that any call can return.
+pub(super) static GENERAL: [DocumentedError; 3] = [
+    failure("method", "The method does not exist, or its namespace is not enabled.", || RpcError::MethodNotFound {
         method: "eth_mine".into(),
     }),
     failure("parameters", "Parameters are missing, too many, or malformed.", || RpcError::MissingArgument { index: 0 }),
-    failure("busy", "Too many calls of the client wait for their turn already.", || RpcError::Busy),
+    failure("busy", "Too many of the client's heavy calls are already queued.", || RpcError::Busy),
 ];
 
-/// Those that single methods name.
-pub(super) static FAILURES: [Failure; 20] = [
-    failure("block", "There is no such block.", || RpcError::HeaderNotFound),
-    failure("head", "The newest block asked for is not there yet.", || RpcError::BeyondHead { requested: 2, head: 1 }),
+/// The errors that only specific methods return.
+pub(super) static FAILURES: [DocumentedError; 20] = [
+    failure("block", "The block does not exist.", || RpcError::HeaderNotFound),
+    failure("head", "The newest requested block does not exist yet.", || RpcError::BeyondHead {
+        requested: 2,
+        head: 1,
+    }),
     failure(
         "pruned",
-        "The state asked for is outside the history, or the block older than the snapshot that the node began with.",
+        "The state has been pruned, or the block is older than the snapshot from which the node started.",
         || StorageError::Pruned { number: 1, first: 5, last: 9 }.into(),
     ),
-    failure("transaction", "There is no such transaction in a block.", || RpcError::TransactionNotFound),
-    failure("genesis", "Nothing ran in block 0.", || RpcError::GenesisNotTraceable),
+    failure("transaction", "No block contains the transaction.", || RpcError::TransactionNotFound),
+    failure("genesis", "The genesis block has no execution to trace.", || RpcError::GenesisNotTraceable),
     failure(
         "reverted",
-        "The call reverted. `data` has its output, the message the reason if it is a standard one.",
-        || RpcError::Reverted { reason: Some("no money".into()), output: Bytes::new() },
+        "The call reverted. `data` contains the revert data, and the message includes the reason if it can be \
+         decoded.",
+        || RpcError::Reverted { reason: Some("insufficient funds".into()), output: Bytes::new() },
     ),
-    failure("halted", "The call ran out of gas or time, or cannot be executed.", || RpcError::Execution {
+    failure("halted", "The call ran out of gas, timed out or is invalid.", || RpcError::Execution {
         reason: "execution aborted (timeout = 5000ms)".into(),
     }),
     failure(
-        "refused",
-        "The pool refuses the transaction: nonce, fees, money, signature, or it has it already.",
+        "rejected",
+        "The pool rejected the transaction because of its nonce, fees, balance or signature, or already has it.",
         || PoolError::NonceTooLow { next: 2, nonce: 1 }.into(),
     ),
     failure("fee-cap", "The fee could exceed `--rpc.txfeecap`.", || RpcError::FeeCap {
         fee: U256::from(2),
         cap: U256::from(1),
     }),
-    failure("late", "The transaction is in the pool, but in no block yet. `data` has its hash.", || {
-        RpcError::SyncTimeout { hash: B256::ZERO, waited_ms: 20_000 }
-    }),
-    failure("rule", "A simulated block or transaction breaks a rule. Each rule has its code.", || {
+    failure(
+        "timeout",
+        "The transaction is in the pool but has not been included yet. `data` contains its hash.",
+        || RpcError::SyncTimeout { hash: B256::ZERO, waited_ms: 20_000 },
+    ),
+    failure("rule", "A simulated block or transaction is invalid. Each rule has its own code.", || {
         let message = "nonce too low: address 0x…, tx: 1 state: 2".to_owned();
         let rule = TransactionRule::NonceTooLow;
         RpcError::from(SimulationError::Transaction { rule, message, gas_limit: 21_000 })
     }),
-    failure("range", "More blocks than one query may have, or has time for.", || RpcError::LogBlocks {
+    failure("range", "The query covers too many blocks, or timed out.", || RpcError::LogBlocks {
         limit: 100_000,
         first: 0,
         last: 99_999,
     }),
-    failure("results", "More logs or calls than one answer may have.", || RpcError::LogResults {
+    failure("results", "The query matches too many logs or calls.", || RpcError::LogResults {
         limit: 20_000,
         unit: "results",
         first: 16,
         last: 31,
     }),
-    failure("large", "The trace would take too much memory.", || TraceError::Size { limit: 268_435_456 }.into()),
-    failure("limit", "More of something than one call may have. The message names it.", || RpcError::LimitExceeded {
-        what: "slots",
+    failure("large", "The trace would use too much memory.", || TraceError::Size { limit: 268_435_456 }.into()),
+    failure("limit", "The call exceeds a limit, which the message names.", || RpcError::LimitExceeded {
+        what: "slots are",
         limit: 1_024,
     }),
-    failure("share", "The client holds as much of something as is free for all.", || RpcError::ShareUsed {
+    failure("client-limit", "The client has used up its fair share of a resource.", || RpcError::ClientLimitReached {
         what: "filters",
     }),
-    failure("filter", "The filter is gone, or never was.", || RpcError::FilterNotFound),
+    failure("filter", "The filter has expired or never existed.", || RpcError::FilterNotFound),
     failure("account", "The node does not sign for this account.", || RpcError::UnknownAccount),
-    failure("index", "The index of observations is not there yet, or never on this chain.", || RpcError::NotIndexed),
-    failure("websocket", "Messages need a WebSocket.", || RpcError::NotificationsUnsupported),
+    failure("index", "The observation index has not been built yet, or this chain has none.", || RpcError::NotIndexed),
+    failure("websocket", "Subscriptions require a WebSocket.", || RpcError::NotificationsUnsupported),
 ];
 
-/// The one of that name.
-pub(super) fn find(name: &str) -> Option<&'static Failure> {
+/// Returns the error with the given name.
+pub(super) fn find(name: &str) -> Option<&'static DocumentedError> {
     FAILURES.iter().find(|failure| failure.name == name)
 }

@@ -1,60 +1,60 @@
-//! The reference of all methods, made of what the code says of itself.
+//! Generates the API reference from the method registrations.
 //!
 //! ```text
 //!  registration: names, arguments, costs ──┐
-//!  methods.txt, types.txt: what they mean ─┼─> openrpc ─> rpc_discover, docs/openrpc.json
-//!  RpcError: codes and words ──────────────┤
-//!  others: what geth, reth and Besu have ──┴─> page ────> docs/json-rpc.md, between its marks
+//!  methods.txt, types.txt: descriptions ───┼─> openrpc ──> rpc_discover, docs/reference/openrpc.json
+//!  RpcError: codes and messages ───────────┤
+//!  others: methods of geth, reth, Besu ────┴─> markdown ─> the marked sections of docs/reference/json-rpc.md
 //! ```
 //!
-//! A method that is registered and not described, or the other way round, is an error. The files in `docs` are written by
-//! `make reference`; a test holds them to this.
+//! Every registered method must be described, and every described method must be registered. `make reference` writes
+//! the files in `docs`, and a test checks that they are up to date.
 mod failures;
+mod markdown;
 mod notation;
 mod others;
-mod page;
 
 use crate::{
     api::{Cost, Method, Module},
     methods,
 };
-use failures::Failure;
+use failures::DocumentedError;
+pub use markdown::fill;
 pub use notation::Fault;
-use notation::{Field, Reader};
-pub use page::fill;
+use notation::{Field, NotationParser};
 use serde_json::{Map, Value, json};
 
-/// Sections of methods with what is said of them.
+/// The descriptions of the methods, grouped into sections.
 const METHODS: &str = include_str!("methods.txt");
-/// Types that methods name.
+/// The definitions of the types that methods refer to.
 const TYPES: &str = include_str!("types.txt");
 
-/// Methods that belong together.
+/// A group of related methods.
 struct Section<'a> {
     title: &'a str,
-    /// Markdown.
+    /// The lines of the section's introduction, in Markdown.
     introduction: Vec<&'a str>,
-    methods: Vec<Described<'a>>,
+    methods: Vec<MethodDoc<'a>>,
 }
 
-/// A method with all that is known of it.
-struct Described<'a> {
+/// A registered method with its documentation.
+struct MethodDoc<'a> {
     name: &'static str,
     cost: Cost,
     parameters: Vec<Field>,
     result: Field,
-    /// Parameters and result as they are written.
+    /// The parameters and the result, as written in `methods.txt`.
     signature: &'a str,
     summary: &'a str,
-    failures: Vec<&'static Failure>,
-    /// From what geth, reth and Besu do.
+    failures: Vec<&'static DocumentedError>,
+    /// The difference from geth, reth and Besu, if any.
     differs: Option<&'a str>,
 }
 
-/// The OpenRPC document.
+/// Returns the OpenRPC document.
 ///
 /// # Errors
-/// What `methods.txt` or `types.txt` has wrong.
+/// Returns an error if `methods.txt` or `types.txt` is invalid.
 pub fn openrpc() -> Result<Value, Fault> {
     let module = methods::module().map_err(|error| error.to_string())?;
     let methods = sections(&module)?.iter().flat_map(|section| &section.methods).map(method).collect::<Vec<_>>();
@@ -63,7 +63,7 @@ pub fn openrpc() -> Result<Value, Fault> {
         "openrpc": "1.3.2",
         "info": {
             "title": "Pervade JSON-RPC",
-            "description": "Objects of Ethereum's own methods are those of the execution API (ethereum/execution-apis).",
+            "description": "The objects of the standard Ethereum methods are specified in ethereum/execution-apis.",
             "version": env!("CARGO_PKG_VERSION"),
         },
         "methods": methods,
@@ -71,7 +71,7 @@ pub fn openrpc() -> Result<Value, Fault> {
     }))
 }
 
-fn method(method: &Described<'_>) -> Value {
+fn method(method: &MethodDoc<'_>) -> Value {
     let parameters = method.parameters.iter().map(
         |parameter| json!({ "name": parameter.name, "required": parameter.is_required, "schema": parameter.schema }),
     );
@@ -100,7 +100,7 @@ const fn cost_name(cost: Cost) -> &'static str {
     }
 }
 
-/// What is described, which must be what is registered.
+/// Parses `methods.txt`, and checks that it describes exactly the registered methods.
 fn sections(module: &Module) -> Result<Vec<Section<'static>>, Fault> {
     let mut sections: Vec<Section<'_>> = Vec::new();
     for line in METHODS.lines() {
@@ -108,10 +108,10 @@ fn sections(module: &Module) -> Result<Vec<Section<'static>>, Fault> {
             sections.push(Section { title, introduction: Vec::new(), methods: Vec::new() });
             continue;
         }
-        let section = sections.last_mut().ok_or("methods.txt begins without a title")?;
+        let section = sections.last_mut().ok_or("methods.txt must start with a title")?;
         match (line.strip_prefix("    "), section.methods.last_mut()) {
-            (Some(detail), Some(method)) => method.tell(detail)?,
-            (None, _) if is_signature(line) => section.methods.push(Described::new(line, module.methods())?),
+            (Some(detail), Some(method)) => method.add_detail(detail)?,
+            (None, _) if is_signature(line) => section.methods.push(MethodDoc::new(line, module.methods())?),
             _ => section.introduction.push(line),
         }
     }
@@ -126,25 +126,25 @@ fn is_signature(line: &str) -> bool {
     line.split_once('(').is_some_and(|(name, _)| name.contains('_') && !name.contains([' ', '[', '`']))
 }
 
-impl<'a> Described<'a> {
-    /// `name(parameters) -> result`.
+impl<'a> MethodDoc<'a> {
+    /// Parses a signature of the form `name(parameters) -> result`.
     fn new(line: &'a str, registered: &[Method]) -> Result<Self, Fault> {
         let in_line = |fault: Fault| format!("methods.txt: {line}: {fault}");
-        let mut reader = Reader::new(line);
-        let name = reader.name().map_err(in_line)?;
+        let mut parser = NotationParser::new(line);
+        let name = parser.name().map_err(in_line)?;
         let method = registered.iter().find(|method| method.name == name);
         let method = method.ok_or_else(|| in_line("no such method is registered".into()))?;
         let mut read = || {
-            reader.expect("(")?;
-            let (parameters, _) = reader.fields(")")?;
-            reader.expect("->")?;
-            let result = reader.field()?;
-            reader.end()?;
+            parser.expect("(")?;
+            let (parameters, _) = parser.fields(")")?;
+            parser.expect("->")?;
+            let result = parser.field()?;
+            parser.end()?;
             Ok::<_, Fault>((parameters, result))
         };
         let (parameters, result) = read().map_err(in_line)?;
         if parameters.len() != method.arguments_max {
-            return Err(in_line(format!("it is registered with {} parameters", method.arguments_max)));
+            return Err(in_line(format!("the method is registered with {} parameters", method.arguments_max)));
         }
         Ok(Self {
             name: method.name,
@@ -158,11 +158,12 @@ impl<'a> Described<'a> {
         })
     }
 
-    /// A line below it.
-    fn tell(&mut self, detail: &'a str) -> Result<(), Fault> {
+    /// Parses an indented line below the signature.
+    fn add_detail(&mut self, detail: &'a str) -> Result<(), Fault> {
         if let Some(names) = detail.strip_prefix("fails: ") {
-            let find =
-                |name| failures::find(name).ok_or_else(|| format!("methods.txt: {}: no failure {name}", self.name));
+            let find = |name| {
+                failures::find(name).ok_or_else(|| format!("methods.txt: {}: unknown error name {name}", self.name))
+            };
             self.failures = names.split(", ").map(find).collect::<Result<_, _>>()?;
         } else if let Some(differs) = detail.strip_prefix("differs: ") {
             self.differs = Some(differs);
@@ -173,22 +174,22 @@ impl<'a> Described<'a> {
     }
 }
 
-/// Names, definitions with what is said of them, and schemas.
+/// Parses `types.txt`. Returns each type's name, its definition and description, and its JSON Schema.
 fn types() -> Result<Vec<(&'static str, [&'static str; 2], Value)>, Fault> {
     let mut types: Vec<(&str, [&str; 2], Value)> = Vec::new();
     for line in TYPES.lines() {
         match (line.strip_prefix("    "), line.split_once(" = ")) {
             (Some(description), _) => {
-                let (_, [_, told], schema) = types.last_mut().ok_or("types.txt begins with a description")?;
-                *told = description;
+                let (_, [_, text], schema) = types.last_mut().ok_or("types.txt must start with a definition")?;
+                *text = description;
                 schema["description"] = description.into();
             }
             (None, Some((name, definition))) => {
-                let mut reader = Reader::new(definition);
-                let schema = reader.schema().and_then(|schema| reader.end().map(|()| schema));
+                let mut parser = NotationParser::new(definition);
+                let schema = parser.schema().and_then(|schema| parser.end().map(|()| schema));
                 types.push((name, [definition, ""], schema.map_err(|fault| format!("types.txt: {name}: {fault}"))?));
             }
-            (None, None) => return Err(format!("types.txt: `{line}` defines nothing")),
+            (None, None) => return Err(format!("types.txt: `{line}` is not a definition")),
         }
     }
     Ok(types)

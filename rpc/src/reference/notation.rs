@@ -1,18 +1,18 @@
-//! The notation of `methods.txt` and `types.txt`, as JSON Schema.
+//! Translates the type notation of `methods.txt` and `types.txt` to JSON Schema.
 //!
 //! ```text
-//!  type    = one ( "|" one )*
-//!  one     = "any" | "bool" | "int" | "null" | "number" | "object" | "text"    JSON's own
-//!          | Name                                                              one of types.txt
-//!          | "words"                                                           this text
-//!          | /pattern/                                                         texts of this form, to the end of the line
-//!          | [ type ]  | [ type ; most ]                                       a list
-//!          | { fields }                                                        an object; with "..." there may be others
-//!  fields  = name: type, name?: type, ...                                      with a question mark it may be left out
+//!  type    = term ( "|" term )*
+//!  term    = "any" | "bool" | "int" | "null" | "number" | "object" | "string"  a JSON type
+//!          | Name                                                              a type from types.txt
+//!          | "literal"                                                         exactly this string
+//!          | /pattern/                                                         a matching string; extends to the last slash
+//!          | [ type ]  | [ type ; max ]                                        an array, with an optional maximum length
+//!          | { fields }                                                        an object; "..." allows further fields
+//!  fields  = name: type, name?: type, ...                                      "?" marks an optional field
 //! ```
 use serde_json::{Map, Value, json};
 
-/// A parameter, a result, or a field.
+/// A parameter, a result or an object field.
 #[derive(Debug, PartialEq)]
 pub(super) struct Field {
     pub(super) name: String,
@@ -20,59 +20,59 @@ pub(super) struct Field {
     pub(super) schema: Value,
 }
 
-/// What is wrong with a text, and where: what is left of it.
+/// An error message about the reference sources. A parse error includes the remaining input.
 pub type Fault = String;
 
-/// A text that is read from its begin.
-pub(super) struct Reader<'a>(&'a str);
+/// A recursive-descent parser that holds the remaining input.
+pub(super) struct NotationParser<'a>(&'a str);
 
-impl<'a> Reader<'a> {
+impl<'a> NotationParser<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self(text.trim())
     }
 
-    /// `name: type, name?: type, ...`, up to `end`. Whether there may be others.
+    /// Parses a field list up to `end`. The flag is `true` if it ends in `...`, which allows further fields.
     pub(super) fn fields(&mut self, end: &str) -> Result<(Vec<Field>, bool), Fault> {
         let mut fields = Vec::new();
         loop {
-            if self.takes(end) {
+            if self.consume(end) {
                 return Ok((fields, false));
             }
-            if self.takes("...") {
+            if self.consume("...") {
                 self.expect(end)?;
                 return Ok((fields, true));
             }
             fields.push(self.field()?);
-            if !self.takes(",") {
+            if !self.consume(",") {
                 self.expect(end)?;
                 return Ok((fields, false));
             }
         }
     }
 
-    /// `name: type` or `name?: type`.
+    /// Parses `name: type` or `name?: type`.
     pub(super) fn field(&mut self) -> Result<Field, Fault> {
         let name = self.name()?.to_owned();
-        let is_required = !self.takes("?");
+        let is_required = !self.consume("?");
         self.expect(":")?;
         Ok(Field { name, is_required, schema: self.schema()? })
     }
 
-    /// A type.
+    /// Parses a type.
     pub(super) fn schema(&mut self) -> Result<Value, Fault> {
-        let mut all = vec![self.one()?];
-        while self.takes("|") {
-            all.push(self.one()?);
+        let mut all = vec![self.term()?];
+        while self.consume("|") {
+            all.push(self.term()?);
         }
-        let words: Option<Vec<&Value>> = all.iter().map(|one| one.get("const")).collect();
-        Ok(match (words, all.len()) {
-            (Some(words), _) => json!({ "enum": words }),
+        let literals: Option<Vec<&Value>> = all.iter().map(|term| term.get("const")).collect();
+        Ok(match (literals, all.len()) {
+            (Some(literals), _) => json!({ "enum": literals }),
             (None, 1) => all.remove(0),
             (None, _) => json!({ "oneOf": all }),
         })
     }
 
-    /// Letters, digits and underscores.
+    /// Parses a name of letters, digits and underscores.
     pub(super) fn name(&mut self) -> Result<&'a str, Fault> {
         let end = self.0.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(self.0.len());
         let (name, rest) = self.0.split_at(end);
@@ -83,35 +83,35 @@ impl<'a> Reader<'a> {
         Ok(name)
     }
 
-    /// Nothing more may follow.
+    /// Checks that no input remains.
     pub(super) fn end(&self) -> Result<(), Fault> {
         if self.0.is_empty() { Ok(()) } else { Err(self.fault("the end")) }
     }
 
     pub(super) fn expect(&mut self, expected: &str) -> Result<(), Fault> {
-        if self.takes(expected) { Ok(()) } else { Err(self.fault(&format!("`{expected}`"))) }
+        if self.consume(expected) { Ok(()) } else { Err(self.fault(&format!("`{expected}`"))) }
     }
 
-    fn one(&mut self) -> Result<Value, Fault> {
-        if self.takes("{") {
+    fn term(&mut self) -> Result<Value, Fault> {
+        if self.consume("{") {
             let (fields, is_open) = self.fields("}")?;
             return Ok(object(&fields, is_open));
         }
-        if self.takes("[") {
+        if self.consume("[") {
             let mut list = json!({ "type": "array", "items": self.schema()? });
-            if self.takes(";") {
-                let most: u64 = self.name()?.parse().map_err(|_| self.fault("a number before"))?;
-                list["maxItems"] = most.into();
+            if self.consume(";") {
+                let max_items: u64 = self.name()?.parse().map_err(|_| self.fault("a number before"))?;
+                list["maxItems"] = max_items.into();
             }
             self.expect("]")?;
             return Ok(list);
         }
-        if self.takes("\"") {
-            let (word, rest) = self.0.split_once('"').ok_or_else(|| self.fault("a closing quote"))?;
+        if self.consume("\"") {
+            let (literal, rest) = self.0.split_once('"').ok_or_else(|| self.fault("a closing quote"))?;
             self.0 = rest.trim_start();
-            return Ok(json!({ "const": word }));
+            return Ok(json!({ "const": literal }));
         }
-        if self.takes("/") {
+        if self.consume("/") {
             let (pattern, rest) = self.0.rsplit_once('/').ok_or_else(|| self.fault("a closing `/`"))?;
             self.0 = rest.trim_start();
             return Ok(json!({ "type": "string", "pattern": pattern }));
@@ -120,13 +120,13 @@ impl<'a> Reader<'a> {
             "any" => json!({}),
             "bool" => json!({ "type": "boolean" }),
             "int" => json!({ "type": "integer" }),
-            "text" => json!({ "type": "string" }),
+            "string" => json!({ "type": "string" }),
             own @ ("null" | "number" | "object") => json!({ "type": own }),
             name => json!({ "$ref": format!("#/components/schemas/{name}") }),
         })
     }
 
-    fn takes(&mut self, expected: &str) -> bool {
+    fn consume(&mut self, expected: &str) -> bool {
         self.0.strip_prefix(expected).map(|rest| self.0 = rest.trim_start()).is_some()
     }
 
@@ -153,24 +153,24 @@ mod tests {
     use super::*;
 
     fn schema(text: &str) -> Result<Value, Fault> {
-        let mut reader = Reader::new(text);
-        let schema = reader.schema()?;
-        reader.end()?;
+        let mut parser = NotationParser::new(text);
+        let schema = parser.schema()?;
+        parser.end()?;
         Ok(schema)
     }
 
     #[test]
-    fn types_are_json_schema() {
-        let named = json!({ "$ref": "#/components/schemas/Word" });
-        for (text, wanted) in [
+    fn translates_types_to_json_schema() {
+        let named = json!({ "$ref": "#/components/schemas/Hash" });
+        for (text, expected) in [
             ("any", json!({})),
-            ("Word", named.clone()),
-            ("Word | null", json!({ "oneOf": [named, { "type": "null" }] })),
+            ("Hash", named.clone()),
+            ("Hash | null", json!({ "oneOf": [named, { "type": "null" }] })),
             (r#""a" | "b""#, json!({ "enum": ["a", "b"] })),
             ("/^0x(a|/)$/", json!({ "type": "string", "pattern": "^0x(a|/)$" })),
             ("[int; 3]", json!({ "type": "array", "items": { "type": "integer" }, "maxItems": 3 })),
             (
-                "{ a: bool, b?: text, ... }",
+                "{ a: bool, b?: string, ... }",
                 json!({
                     "type": "object", "required": ["a"],
                     "properties": { "a": { "type": "boolean" }, "b": { "type": "string" } },
@@ -178,15 +178,15 @@ mod tests {
             ),
             ("{}", json!({ "type": "object", "properties": {}, "additionalProperties": false })),
         ] {
-            assert_eq!(schema(text), Ok(wanted), "{text}");
+            assert_eq!(schema(text), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn a_fault_says_what_is_expected_where() {
-        assert_eq!(schema("[Word | ]").unwrap_err(), "expected a name at `]`");
-        assert_eq!(schema("{a Word}").unwrap_err(), "expected `:` at `Word}`");
-        assert_eq!(schema("Word Word").unwrap_err(), "expected the end at `Word`");
+    fn errors_name_expected_token_and_position() {
+        assert_eq!(schema("[Hash | ]").unwrap_err(), "expected a name at `]`");
+        assert_eq!(schema("{a Hash}").unwrap_err(), "expected `:` at `Hash}`");
+        assert_eq!(schema("Hash Hash").unwrap_err(), "expected the end at `Hash`");
         assert_eq!(schema("\"a").unwrap_err(), "expected a closing quote at `a`");
     }
 }

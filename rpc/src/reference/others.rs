@@ -1,7 +1,7 @@
-//! Methods of other nodes, as their sources have them in August 2026. Those that only say that there is nothing are left out, as are the
-//! namespaces that consensus clients use.
+//! The methods of other Ethereum clients, according to their sources in August 2026. Stubs and the namespaces for
+//! consensus clients are omitted.
 
-/// Each with its methods: a namespace a line, or several.
+/// Each client with its methods. Every line starts with a namespace, which can span several lines.
 pub(super) static NODES: [(&str, &str); 3] = [("geth", GETH), ("reth", RETH), ("Besu", BESU)];
 
 const GETH: &str = "
@@ -104,25 +104,35 @@ const BESU: &str = "
     web3: clientVersion sha3
 ";
 
-/// Why this node has none of those methods of a namespace that it has not.
+/// Returns the explanation for the methods of a namespace that Pervade does not have.
 pub(super) fn reason(namespace: &str) -> Option<&'static str> {
     Some(match namespace {
         "admin" => {
-            "Servers are started with the node. Peers and logs are changed at the [socket file](#the-operators-socket)."
+            "Servers start with the node. Peers and the log level are managed through the [operator's \
+             socket](#the-operators-socket)."
         }
-        "debug" => "They belong to their programs, databases and files. Blocks are final: nothing is set back.",
+        "debug" => {
+            "These methods are specific to the internals of those clients. Blocks are final, so the head cannot be \
+         reset."
+        }
         "eth" => {
-            "`eth_simulateV1` and `trace_callMany` run several calls. Typed data is signed by wallets. There are no bundles or \
+            "`eth_simulateV1` and `trace_callMany` run multiple calls. Wallets sign typed data. There are no bundles or \
              private transactions."
         }
-        "ibft" | "qbft" => "`pervade_getValidators` has the validators, who are changed by [votes](governance.md).",
-        "miner" => "The gas limit and the fees are those of the chain, and are changed by [votes](governance.md).",
-        "net" => "`admin_nodeInfo` has the addresses.",
-        "ots" => "`erigon_getHeaderByNumber` is the same.",
-        "perm" => "[Permissions](governance.md#permissions) are given by votes, and hold on all nodes.",
-        "testing" => "Blocks are made by validators.",
-        "trace" => "Gas is in the steps of `vmTrace`.",
-        "txpool" => "The same is in `txpool_content` and in the [metrics](metrics.md).",
+        "ibft" | "qbft" => {
+            "`pervade_getValidators` returns the validators. [Governance votes](../concepts/governance.md) change them."
+        }
+        "miner" => {
+            "The gas limit and the fees are chain parameters, which [governance votes](../concepts/governance.md) change."
+        }
+        "net" => "`admin_nodeInfo` returns the addresses.",
+        "ots" => "Use `erigon_getHeaderByNumber`.",
+        "perm" => {
+            "[Permissions](../concepts/governance.md#permissions) are granted by governance votes and apply on all nodes."
+        }
+        "testing" => "Only validators produce blocks.",
+        "trace" => "The steps of `vmTrace` include their gas.",
+        "txpool" => "Use `txpool_content` and the [metrics](metrics.md).",
         _ => return None,
     })
 }

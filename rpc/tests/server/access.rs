@@ -1,11 +1,11 @@
-//! Who may ask, the pages for people and supervisors, and bodies that are no requests.
+//! Tests access control, health probes and malformed requests.
 
-use super::harness::{Node, config};
+use super::harness::{TestNode, config};
 use pervade_rpc::Probe;
 use serde_json::{Value, json};
 use std::io::Read;
 
-async fn get(node: &Node, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
+async fn get(node: &TestNode, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
     let mut request = reqwest::Client::new().get(format!("{}{path}", node.url));
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -15,8 +15,8 @@ async fn get(node: &Node, path: &str, headers: &[(&str, &str)]) -> (u16, String)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_and_readiness_are_the_nodes_answers() {
-    let node = Node::start_with(config(), |context| {
+async fn probes_report_health_and_readiness() {
+    let node = TestNode::start_with(config(), |context| {
         context.ready = Probe::new(|| Err("replaying blocks".into()));
     })
     .await;
@@ -27,25 +27,25 @@ async fn health_and_readiness_are_the_nodes_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn web_pages_of_allowed_origins_may_ask() {
+async fn cors_allows_only_configured_origins() {
     let mut config = config();
     config.http_corsdomain = vec!["https://a.example".into()];
-    let node = Node::start_with(config, |_| ()).await;
+    let node = TestNode::start_with(config, |_| ()).await;
     let preflight = |origin: &'static str| {
         let request = reqwest::Client::new().request(reqwest::Method::OPTIONS, &node.url);
         request.header("origin", origin).header("access-control-request-method", "POST").send()
     };
     let allowed = preflight("https://a.example").await.unwrap();
     assert_eq!(allowed.headers()["access-control-allow-origin"], "https://a.example");
-    let refused = preflight("https://b.example").await.unwrap();
-    assert!(refused.headers().get("access-control-allow-origin").is_none());
+    let denied = preflight("https://b.example").await.unwrap();
+    assert!(denied.headers().get("access-control-allow-origin").is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_methods_and_namespaces_are_not_found() {
     let mut config = config();
     config.http_api = vec!["eth".into()];
-    let node = Node::start_with(config, |_| ()).await;
+    let node = TestNode::start_with(config, |_| ()).await;
     for method in ["eth_nothing", "net_version", "debug_traceTransaction", ""] {
         let (code, message) = node.error(method, json!([])).await;
         assert_eq!((code, message), (-32601, format!("the method {method} does not exist/is not available")));
@@ -53,10 +53,10 @@ async fn unknown_methods_and_namespaces_are_not_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_that_does_not_exist_is_a_configuration_error() {
-    let mut wrong = config();
-    wrong.ws_api = vec!["personal".into()];
-    let node = Node::start().await;
+async fn unknown_namespace_is_a_configuration_error() {
+    let mut invalid = config();
+    invalid.ws_api = vec!["personal".into()];
+    let node = TestNode::start().await;
     let context = pervade_rpc::RpcContext {
         spec: node.spec.clone(),
         storage: node.storage.clone(),
@@ -66,20 +66,20 @@ async fn a_namespace_that_does_not_exist_is_a_configuration_error() {
         cluster: None,
         control: None,
         operator: None,
-        answers: None,
+        responses: None,
         gateway: None,
         accounts: Vec::new(),
         client_version: String::new(),
         health: Probe::default(),
         ready: Probe::default(),
     };
-    let error = pervade_rpc::serve(wrong, context).await.unwrap_err();
+    let error = pervade_rpc::serve(invalid, context).await.unwrap_err();
     assert!(error.to_string().contains("personal"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn malformed_bodies_get_an_error_and_the_node_lives_on() {
-    let node = Node::start().await;
+async fn malformed_bodies_return_errors() {
+    let node = TestNode::start().await;
     let deep = format!("{}{}", "[".repeat(10_000), "]".repeat(10_000));
     let bodies: Vec<Vec<u8>> = [
         "",
@@ -121,24 +121,24 @@ async fn malformed_bodies_get_an_error_and_the_node_lives_on() {
     .chain([vec![0xff; 100], vec![0; 100], b"{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"\xff\"}".to_vec()])
     .collect();
     for body in bodies {
-        let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
+        let preview = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
         let (_, text) = node.post(body).await;
-        let answer: Value = serde_json::from_str(&text).unwrap_or_else(|_| panic!("{shown}: {text}"));
-        let errors = |answer: &Value| answer["error"]["code"].is_i64();
-        let refused = match &answer {
-            Value::Array(answers) => answers.iter().all(errors),
-            // Without an id that is one, a call is a notification, which gets no answer.
-            Value::Null => shown.contains(r#""id":{}"#) || shown.contains(r#""id":2"#),
-            answer => errors(answer),
+        let response: Value = serde_json::from_str(&text).unwrap_or_else(|_| panic!("{preview}: {text}"));
+        let errors = |response: &Value| response["error"]["code"].is_i64();
+        let is_rejected = match &response {
+            Value::Array(responses) => responses.iter().all(errors),
+            // A call without a valid ID is a notification, which has no response.
+            Value::Null => preview.contains(r#""id":{}"#) || preview.contains(r#""id":2"#),
+            response => errors(response),
         };
-        assert!(refused, "{shown}: {answer}");
+        assert!(is_rejected, "{preview}: {response}");
     }
     assert_eq!(node.call("eth_blockNumber", json!([])).await, json!("0x0"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_method_refuses_nonsense_without_falling_over() {
-    let node = Node::start().await;
+async fn every_method_handles_invalid_parameters() {
+    let node = TestNode::start().await;
     let methods = "eth_getBalance eth_getCode eth_getStorageAt eth_getStorageValues eth_getTransactionCount
         eth_getBlockByNumber eth_getBlockByHash eth_getBlockTransactionCountByNumber eth_getBlockTransactionCountByHash
         eth_getUncleCountByBlockNumber eth_getUncleCountByBlockHash eth_getUncleByBlockNumberAndIndex
@@ -149,7 +149,7 @@ async fn every_method_refuses_nonsense_without_falling_over() {
         web3_sha3 txpool_contentFrom eth_getHeaderByNumber eth_getHeaderByHash eth_getRawTransactionByHash
         eth_getRawTransactionByBlockHashAndIndex eth_getRawTransactionByBlockNumberAndIndex eth_fillTransaction
         eth_sendTransaction eth_signTransaction eth_sign personal_sign";
-    let nonsense = [
+    let invalid_params = [
         json!([]),
         json!({}),
         json!([null, null, null, null]),
@@ -164,34 +164,34 @@ async fn every_method_refuses_nonsense_without_falling_over() {
         json!(["0x", 1, 2, 3, 4, 5, 6, 7]),
     ];
     for method in methods.split_whitespace() {
-        for params in &nonsense {
-            let answer = node.answer(method, params.clone()).await;
-            // A few pieces of nonsense are sense to some methods: no bytes are bytes.
-            let sense = answer.get("result").is_some();
-            assert!(sense || answer["error"]["code"].is_i64(), "{method} {params}: {answer}");
-            assert_ne!(answer["error"]["code"], json!(-32603), "{method} {params}: {answer}");
+        for params in &invalid_params {
+            let response = node.response(method, params.clone()).await;
+            // Some of these inputs are valid for some methods. For example, "0x" is an empty byte string.
+            let succeeded = response.get("result").is_some();
+            assert!(succeeded || response["error"]["code"].is_i64(), "{method} {params}: {response}");
+            assert_ne!(response["error"]["code"], json!(-32603), "{method} {params}: {response}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_answers_go_compressed_to_who_accepts_it() {
-    let node = Node::start().await;
-    let ask = |method: &str, params: Value, accepted: Option<&str>| {
+async fn compresses_large_responses_if_accepted() {
+    let node = TestNode::start().await;
+    let send = |method: &str, params: Value, accepted: Option<&str>| {
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
         let request = reqwest::Client::new().post(&node.url).header("content-type", "application/json").body(body);
         accepted.into_iter().fold(request, |request, value| request.header("accept-encoding", value)).send()
     };
-    let plain = ask("rpc_discover", json!([]), None).await.unwrap();
+    let plain = send("rpc_discover", json!([]), None).await.unwrap();
     assert_eq!(plain.headers().get("content-encoding"), None);
     let plain = plain.bytes().await.unwrap();
-    let packed = ask("rpc_discover", json!([]), Some("gzip, deflate")).await.unwrap();
+    let packed = send("rpc_discover", json!([]), Some("gzip, deflate")).await.unwrap();
     assert_eq!(packed.headers()["content-encoding"], "gzip");
     let packed = packed.bytes().await.unwrap();
     assert!(packed.len() < plain.len() / 4, "{} of {}", packed.len(), plain.len());
     let mut text = Vec::new();
     flate2::read::GzDecoder::new(&packed[..]).read_to_end(&mut text).unwrap();
-    assert!(text == plain, "the same text");
-    let short = ask("eth_blockNumber", json!([]), Some("gzip")).await.unwrap();
+    assert!(text == plain, "the decompressed response must equal the plain one");
+    let short = send("eth_blockNumber", json!([]), Some("gzip")).await.unwrap();
     assert_eq!(short.headers().get("content-encoding"), None);
 }

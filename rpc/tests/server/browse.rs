@@ -1,6 +1,6 @@
-//! What people look through: logs, series and things, the newest first; and the page that shows them.
+//! Tests the paginated queries for logs, series and things, and the serving of the explorer.
 
-use super::harness::{CHAIN_ID, GAS_PRICE, Node, config, limited, signer};
+use super::harness::{CHAIN_ID, GAS_PRICE, TestNode, config, limited, signer};
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_signer::SignerSync;
@@ -8,7 +8,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{IThings, Register, digest};
-use pervade_storage::{BlockObservations, ObservationRecord, Origin, StorageOptions};
+use pervade_storage::{BlockObservations, ObservationOrigin, ObservationRecord, StorageOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ fn blocks(page: &Value) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_come_newest_first_and_page_by_page() {
-    let node = Node::start().await;
+async fn paginates_logs_newest_first() {
+    let node = TestNode::start().await;
     node.mine_logs(7).await;
     let mut cursor = Value::Null;
     let mut found = Vec::new();
@@ -40,17 +40,17 @@ async fn logs_come_newest_first_and_page_by_page() {
     let topics = [B256::with_last_byte(0x2a)];
     let page = node.call("pervade_getLogs", json!([{"topics": topics, "limit": "0x1"}])).await;
     let all = node.call("eth_getLogs", json!([{"fromBlock": "0x7", "toBlock": "0x7"}])).await;
-    assert_eq!(page["logs"], all, "as eth_getLogs has them");
+    assert_eq!(page["logs"], all, "the logs must match eth_getLogs");
     let none = node.call("pervade_getLogs", json!([{"address": Address::ZERO}])).await;
     assert_eq!(none, json!({"logs": [], "next": null}));
-    for wrong in [json!([]), json!([{"fromBlock": "0x1"}]), json!([{"cursor": format!("{:#x}", U256::MAX)}])] {
-        assert_eq!(node.error("pervade_getLogs", wrong.clone()).await.0, -32602, "{wrong}");
+    for invalid in [json!([]), json!([{"fromBlock": "0x1"}]), json!([{"cursor": format!("{:#x}", U256::MAX)}])] {
+        assert_eq!(node.error("pervade_getLogs", invalid.clone()).await.0, -32602, "{invalid}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_of_logs_ends_when_its_time_is_over() {
-    let node = Node::start_with(limited(|limits| limits.call_time_max = Duration::ZERO), |_| ()).await;
+async fn log_page_ends_at_timeout() {
+    let node = TestNode::start_with(limited(|limits| limits.call_time_max = Duration::ZERO), |_| ()).await;
     node.mine_logs(3).await;
     let (mut cursor, mut found) = (Value::Null, Vec::new());
     for _ in 0..3 {
@@ -63,7 +63,7 @@ async fn a_page_of_logs_ends_when_its_time_is_over() {
 
 fn reading(number: u64) -> ObservationRecord {
     ObservationRecord {
-        origin: Origin::Event,
+        origin: ObservationOrigin::Event,
         transaction: 0,
         log: Some(0),
         source: B256::repeat_byte(1),
@@ -80,21 +80,20 @@ fn reading(number: u64) -> ObservationRecord {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_series_is_whole_or_evenly_thinned_between_its_ends() {
+async fn series_is_complete_or_evenly_sampled() {
     const BLOCKS: u64 = 30;
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     node.mine_logs(BLOCKS).await;
-    node.storage.begin_observations(1).unwrap();
+    node.storage.start_observation_index(1).unwrap();
     for number in 1..=BLOCKS {
         let observations = BlockObservations { observations: vec![reading(number)], bindings: Vec::new() };
         node.storage.put_observations(number, &observations).unwrap();
     }
     let series = async |points: u64, more: Value| {
         let [source, subject, property] = [1, 2, 3].map(B256::repeat_byte);
-        let mut question =
-            json!({"source": source, "subject": subject, "property": property, "points": quantity(points)});
-        question.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        node.call("pervade_getSeries", json!([question])).await
+        let mut query = json!({"source": source, "subject": subject, "property": property, "points": quantity(points)});
+        query.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        node.call("pervade_getSeries", json!([query])).await
     };
     let numbers = |series: &Value| -> Vec<u64> {
         series["points"].as_array().unwrap().iter().map(|point| point[2].as_u64().unwrap()).collect()
@@ -116,8 +115,8 @@ async fn a_series_is_whole_or_evenly_thinned_between_its_ends() {
     assert_eq!((found.len(), &found[0]["blockNumber"], &found[26]["blockNumber"]), (27, &json!("0x1c"), &json!("0x2")));
 }
 
-/// A chain with things, and money for the one who registers them.
-async fn things_node() -> Node {
+/// Starts a chain with the precompiles and a funded account that can register things.
+async fn things_node() -> TestNode {
     let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
     let validator = ValidatorConfig { account: Address::repeat_byte(7), public_key, power: 1 };
     let network = NetworkParams {
@@ -126,11 +125,11 @@ async fn things_node() -> Node {
         ..NetworkParams::new(CHAIN_ID, vec![validator])
     };
     let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();
-    Node::start_on(spec, StorageOptions::default(), config(), |_| ()).await
+    TestNode::start_on(spec, StorageOptions::default(), config(), |_| ()).await
 }
 
-/// Registers a thing whose title is markup.
-async fn register(node: &Node, nonce: u64, id: &str) {
+/// Registers a thing whose title contains HTML.
+async fn register(node: &TestNode, nonce: u64, id: &str) {
     let key = PrivateKeySigner::from_bytes(&keccak256(id)).unwrap();
     let possession = Register { id: id.to_owned(), owner: node.signer.address() };
     let description = json!({
@@ -158,7 +157,7 @@ async fn register(node: &Node, nonce: u64, id: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn things_are_listed_and_found_by_part_of_their_id_and_by_owner() {
+async fn lists_things_and_filters_by_id_and_owner() {
     let node = things_node().await;
     for (nonce, id) in (0..).zip(["urn:dev:Press-1", "urn:dev:press-2", "urn:dev:lathe"]) {
         register(&node, nonce, id).await;
@@ -181,17 +180,15 @@ async fn things_are_listed_and_found_by_part_of_their_id_and_by_owner() {
     assert_eq!((&thing["title"], &thing["latest"]), (&json!("<b>urn:dev:lathe</b>"), &Value::Null));
     assert_eq!(thing["thing"], json!(keccak256("urn:dev:lathe")));
     assert_eq!(ids(json!({"cursor": page["next"]})).await, ["urn:dev:press-2", "urn:dev:Press-1"]);
-    for (text, refused) in [("x".repeat(256), false), ("x".repeat(257), true)] {
-        let answer = node.answer("pervade_getThings", json!([{"text": text}])).await;
-        assert_eq!(answer.get("error").is_some(), refused);
+    for (text, is_rejected) in [("x".repeat(256), false), ("x".repeat(257), true)] {
+        let response = node.response("pervade_getThings", json!([{"text": text}])).await;
+        assert_eq!(response.get("error").is_some(), is_rejected);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn browsers_get_the_page_where_it_is_on() {
-    let mut with_page = config();
-    with_page.page = true;
-    let node = Node::start_with(with_page, |_| ()).await;
+async fn serves_explorer_only_if_enabled() {
+    let node = TestNode::start_with(pervade_rpc::RpcConfig { explorer: true, ..config() }, |_| ()).await;
     let get = async |path: &str, headers: &[(&str, &str)]| {
         let mut request = reqwest::Client::new().get(format!("{}{path}", node.url));
         for (name, value) in headers {
@@ -209,7 +206,7 @@ async fn browsers_get_the_page_where_it_is_on() {
     assert!(!policy.contains("unsafe"), "{policy}");
     let html = page.text().await.unwrap();
     for file in ["page.js", "page.css", "icon.svg"] {
-        assert!(html.contains(&format!("\"{file}\"")), "the page uses {file}");
+        assert!(html.contains(&format!("\"{file}\"")), "index.html must refer to {file}");
         let plain = get(&format!("/{file}"), &[]).await;
         let tag = plain.headers()["etag"].to_str().unwrap().to_owned();
         assert_eq!(plain.headers()["x-content-type-options"], "nosniff");
@@ -220,7 +217,7 @@ async fn browsers_get_the_page_where_it_is_on() {
         assert_eq!(get(&format!("/{file}"), &[("if-none-match", &tag)]).await.status().as_u16(), 304);
     }
     assert_eq!(get("/", &[("host", "evil.example")]).await.status().as_u16(), 403);
-    let off = Node::start().await;
+    let off = TestNode::start().await;
     let greeting = reqwest::get(&off.url).await.unwrap().text().await.unwrap();
     assert!(greeting.starts_with("This is a Pervade node"), "{greeting}");
 }

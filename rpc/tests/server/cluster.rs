@@ -1,5 +1,5 @@
-//! What a node says of its cluster: the namespace `pervade`, peers, catching up, and transactions that are told on.
-use crate::harness::{CHAIN_ID, Node, config};
+//! Tests the cluster methods: node status, sync progress, transaction broadcast, certificates and evidence.
+use crate::harness::{CHAIN_ID, TestNode, config};
 use alloy_primitives::{Address, Bytes, hex};
 use parking_lot::Mutex;
 use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig, encode_validator_set, validator_set_hash};
@@ -19,10 +19,10 @@ impl ClusterView for FixedCluster {
     fn status(&self) -> ClusterStatus {
         let peer = PeerStatus { peer_id: "peer".into(), head: 7, ..PeerStatus::default() };
         ClusterStatus {
-            role: "validator",
+            role: "validator".into(),
             height: 3,
             round: 1,
-            step: "prevote",
+            step: "prevote".into(),
             peers: vec![peer],
             ..Default::default()
         }
@@ -38,12 +38,12 @@ impl ClusterView for FixedCluster {
     }
 }
 
-async fn start(cluster: Arc<FixedCluster>) -> Node {
-    Node::start_with(config(), |context| context.cluster = Some(cluster)).await
+async fn start(cluster: Arc<FixedCluster>) -> TestNode {
+    TestNode::start_with(config(), |context| context.cluster = Some(cluster)).await
 }
 
-/// Commits an empty block with this certificate that names these validators for the next one.
-fn decide(node: &Node, certificate: &'static [u8], next: &[ValidatorConfig]) {
+/// Commits an empty block with the given certificate and next validator set.
+fn decide(node: &TestNode, certificate: &'static [u8], next: &[ValidatorConfig]) {
     let parent = node.storage.head();
     let attributes = ProposalAttributes {
         timestamp: parent.header().timestamp + 1,
@@ -61,14 +61,14 @@ fn decide(node: &Node, certificate: &'static [u8], next: &[ValidatorConfig]) {
     node.storage.commit_certified(executed, &Bytes::from_static(certificate)).unwrap();
 }
 
-/// One validator with this power.
+/// Returns a set of one validator with the given power.
 fn validators(power: u64) -> Vec<ValidatorConfig> {
     let key = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
     vec![ValidatorConfig { account: Address::with_last_byte(0xb1), public_key: Bytes::copy_from_slice(&key), power }]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn peers_and_the_state_of_consensus_are_shown() {
+async fn reports_peers_and_consensus_state() {
     let node = start(Arc::default()).await;
     assert_eq!(node.call("net_peerCount", json!([])).await, "0x14");
     assert_eq!(node.call("eth_syncing", json!([])).await, false);
@@ -80,7 +80,7 @@ async fn peers_and_the_state_of_consensus_are_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_catches_up_says_how_far_it_is() {
+async fn reports_sync_progress() {
     let progress = Some(SyncProgress { starting: 1, current: 16, highest: 300 });
     let node = start(Arc::new(FixedCluster { progress, ..Default::default() })).await;
     let expected = json!({"startingBlock": "0x1", "currentBlock": "0x10", "highestBlock": "0x12c"});
@@ -88,7 +88,7 @@ async fn a_node_that_catches_up_says_how_far_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accepted_transaction_is_told_to_the_network_and_a_refused_one_is_not() {
+async fn broadcasts_only_accepted_transactions() {
     let cluster = Arc::new(FixedCluster::default());
     let node = start(cluster.clone()).await;
     let raw = node.transfer(0);
@@ -98,11 +98,11 @@ async fn an_accepted_transaction_is_told_to_the_network_and_a_refused_one_is_not
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_and_changes_of_the_validators_are_served_as_bytes() {
+async fn serves_certificates_and_validator_changes() {
     let (first, set) = (validators(1), validators(3));
     let genesis = ChainSpec::new_network(NetworkParams::new(CHAIN_ID, first.clone()));
     let spec = ChainSpec::from_genesis(genesis, None).unwrap();
-    let node = Node::start_on(spec, StorageOptions::default(), config(), |_| ()).await;
+    let node = TestNode::start_on(spec, StorageOptions::default(), config(), |_| ()).await;
     decide(&node, b"one", &first);
     decide(&node, b"two", &set);
     decide(&node, b"three", &set);
@@ -122,7 +122,7 @@ async fn certificates_and_changes_of_the_validators_are_served_as_bytes() {
     assert_eq!(changes[0]["nextValidators"][0]["power"], 3);
     assert_eq!(node.call("pervade_getValidatorChanges", json!(["0x3", "0x3"])).await, json!([]));
 
-    // The set of block 2 decides from block 3 on.
+    // The set that block 2 announces decides from block 3 on.
     assert_eq!(node.call("pervade_getValidators", json!(["0x2"])).await["validators"], json!(first));
     let decided = node.call("pervade_getValidators", json!(["latest"])).await;
     assert_eq!((&decided["number"], &decided["hash"]), (&json!("0x3"), &json!(validator_set_hash(&set))));

@@ -1,5 +1,5 @@
-//! `pervade_getDatabase`, `pervade_getDatabaseSeries` and `pervade_getContent`.
-use super::harness::{CHAIN_ID, GAS_PRICE, Node, config, signer};
+//! Tests `pervade_getDatabase`, `pervade_getDatabaseSeries` and `pervade_getContent`.
+use super::harness::{CHAIN_ID, GAS_PRICE, TestNode, config, signer};
 use alloy_consensus::TxLegacy;
 use alloy_primitives::{B256, Bytes, TxKind, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
@@ -15,11 +15,11 @@ use pervade_storage::{HistoryMode, StorageOptions};
 use serde_json::{Value, json};
 
 const TABLE: B256 = B256::repeat_byte(0x7a);
-/// Blocks whose state is kept.
+/// The number of blocks whose state is retained.
 const WINDOW: u64 = 3;
 
-/// A node of a network with precompiles.
-async fn start() -> Node {
+/// Starts a node with the Contract Database enabled.
+async fn start() -> TestNode {
     let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
     let validator = ValidatorConfig { account: signer().address(), public_key, power: 1 };
     let network = NetworkParams {
@@ -33,7 +33,7 @@ async fn start() -> Node {
     };
     let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();
     let options = StorageOptions { history: HistoryMode::Window { blocks: WINDOW }, ..StorageOptions::default() };
-    Node::start_on(spec, options, config(), |_| ()).await
+    TestNode::start_on(spec, options, config(), |_| ()).await
 }
 
 fn database() -> B256 {
@@ -48,8 +48,8 @@ fn value(seed: u8, length: usize) -> Bytes {
     vec![seed; length].into()
 }
 
-/// Sends a call, and makes a block of it.
-async fn send(node: &Node, nonce: u64, call: impl SolCall) {
+/// Sends a call and mines a block with it.
+async fn send(node: &TestNode, nonce: u64, call: impl SolCall) {
     let transaction = TxLegacy {
         chain_id: Some(CHAIN_ID),
         nonce,
@@ -68,21 +68,21 @@ fn put(number: u64, value: Bytes) -> putCall {
     putCall { database: database(), table: TABLE, key: key(number), value }
 }
 
-async fn page(node: &Node, cursor: Value, block: &str) -> Value {
+async fn page(node: &TestNode, cursor: Value, block: &str) -> Value {
     node.call("pervade_getDatabase", json!([database(), TABLE, cursor, block])).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_is_read_page_by_page_in_the_order_of_its_keys() {
+async fn paginates_table_in_insertion_order() {
     let node = start().await;
     send(&node, 0, openCall { salt: B256::ZERO }).await;
     let empty = json!({"count": "0x0", "columns": "", "rows": [], "next": null});
     assert_eq!(page(&node, json!("0x0"), "latest").await, empty);
-    // One more row than a page has.
-    for (turn, rows) in (0u64..).zip([0..60u64, 60..120, 120..129]) {
+    // Insert one more row than fits on a page.
+    for (batch, rows) in (0u64..).zip([0..60u64, 60..120, 120..129]) {
         let values = rows.clone().map(|n| value(n as u8, 8)).collect();
         let call = putManyCall { database: database(), table: TABLE, keys: rows.map(key).collect(), values };
-        send(&node, 1 + turn, call).await;
+        send(&node, 1 + batch, call).await;
     }
     let first = page(&node, Value::Null, "latest").await;
     assert_eq!((&first["count"], first["rows"].as_array().unwrap().len()), (&json!("0x81"), 128));
@@ -92,21 +92,21 @@ async fn a_table_is_read_page_by_page_in_the_order_of_its_keys() {
     let last = page(&node, first["next"].clone(), "latest").await;
     assert_eq!((last["rows"].as_array().unwrap().len(), &last["next"]), (1, &Value::Null));
     assert_eq!(last["rows"][0]["key"], json!(key(128)));
-    // A cursor stays good when rows before it go.
+    // A cursor stays valid when earlier rows are removed.
     send(&node, 4, removeCall { database: database(), table: TABLE, key: key(3) }).await;
     assert_eq!(page(&node, first["next"].clone(), "latest").await["rows"], last["rows"]);
     assert_eq!(page(&node, json!("0x0"), "latest").await["count"], json!("0x80"));
-    assert_eq!(page(&node, json!("0x0"), "0x4").await, first, "the block before");
+    assert_eq!(page(&node, json!("0x0"), "0x4").await, first, "the previous block must be unchanged");
 
-    let nobody = node.call("pervade_getDatabase", json!([B256::ZERO, TABLE])).await;
-    assert_eq!(nobody, empty);
+    let unknown_database = node.call("pervade_getDatabase", json!([B256::ZERO, TABLE])).await;
+    assert_eq!(unknown_database, empty);
     assert_eq!(node.error("pervade_getDatabase", json!([database()])).await.0, -32602);
     let unknown_block = node.error("pervade_getDatabase", json!([database(), TABLE, "0x0", "0x63"])).await;
     assert_eq!((unknown_block.0, unknown_block.1.as_str()), (-32000, "header not found"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_values_are_found_by_hash_while_a_kept_state_names_them() {
+async fn serves_blob_while_retained_state_refers_to_it() {
     let node = start().await;
     let long = value(7, 24 << 10);
     send(&node, 0, openCall { salt: B256::ZERO }).await;
@@ -119,7 +119,7 @@ async fn long_values_are_found_by_hash_while_a_kept_state_names_them() {
 
     send(&node, 2, removeCall { database: database(), table: TABLE, key: key(1) }).await;
     let before = page(&node, Value::Null, "0x2").await;
-    assert_eq!(before["rows"][0]["value"], json!(long), "the state before the removal still names it");
+    assert_eq!(before["rows"][0]["value"], json!(long), "the state before the removal must still have the value");
     assert_eq!(node.call("pervade_getContent", json!([hash, "0x2"])).await, json!(long));
     for nonce in 3..3 + 3 * WINDOW {
         send(&node, nonce, put(2, value(nonce as u8, 4))).await;
@@ -132,7 +132,7 @@ async fn long_values_are_found_by_hash_while_a_kept_state_names_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_slot_of_a_row_is_proved_against_the_state_root() {
+async fn row_slot_is_provable_against_state_root() {
     let node = start().await;
     let long = value(9, 100);
     send(&node, 0, openCall { salt: B256::ZERO }).await;
@@ -141,7 +141,7 @@ async fn the_slot_of_a_row_is_proved_against_the_state_root() {
     let slot = node.call("eth_call", json!([{"to": DATABASE, "data": Bytes::from(call)}, "latest"])).await;
     assert_eq!(page(&node, Value::Null, "latest").await["rows"][0]["slot"], slot);
 
-    // A long value's hash is in the slot after.
+    // A blob's hash is in the next slot.
     let slot: B256 = serde_json::from_value(slot).unwrap();
     let slot = B256::from(U256::from_be_bytes(slot.0) + U256::ONE);
     let proof = node.call("eth_getProof", json!([DATABASE, [slot], "latest"])).await;
@@ -161,7 +161,7 @@ async fn the_slot_of_a_row_is_proved_against_the_state_root() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_are_shown_by_their_columns_and_entries_from_either_end() {
+async fn decodes_rows_by_column_and_reads_series_in_both_directions() {
     let node = start().await;
     send(&node, 0, openCall { salt: B256::ZERO }).await;
     let columns = "uint16 grams, int8 degrees, string place".to_owned();
@@ -182,6 +182,6 @@ async fn rows_are_shown_by_their_columns_and_entries_from_either_end() {
         let times: Vec<_> = found["entries"].as_array().unwrap().iter().map(|entry| entry["timeMs"].clone()).collect();
         assert_eq!((json!(times), &found["next"]), (json!(expected), &Value::Null));
     }
-    let wrong = node.error("pervade_getDatabaseSeries", json!([database(), TABLE, { "from": "0x2" }])).await;
-    assert_eq!(wrong.0, -32602);
+    let error = node.error("pervade_getDatabaseSeries", json!([database(), TABLE, { "from": "0x2" }])).await;
+    assert_eq!(error.0, -32602);
 }

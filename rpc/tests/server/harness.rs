@@ -1,4 +1,4 @@
-//! A chain in a temporary directory behind real servers: what a client of a node sees, without a node.
+//! A test harness that runs the real servers on a temporary chain, without the rest of a node.
 
 use alloy_consensus::{SignableTransaction, TxEip1559, TxLegacy};
 use alloy_eips::Encodable2718;
@@ -19,11 +19,11 @@ use tokio::sync::broadcast;
 pub const CHAIN_ID: u64 = 1337;
 pub const GAS_PRICE: u128 = 10_000_000_000;
 pub const RECEIVER: Address = address!("00000000000000000000000000000000000000aa");
-/// Stores 7 in slot 3, emits a log with topic 0x2a, deploys nothing.
+/// Init code that stores 7 in slot 3, emits a log with topic 0x2a and deploys no code.
 pub const LOGGING_CODE: &str = "0x6007600355602a60006000a100";
 
-/// A served chain.
-pub struct Node {
+/// A chain with running servers.
+pub struct TestNode {
     pub spec: Arc<ChainSpec>,
     pub storage: Storage,
     pub pool: TxPool,
@@ -36,10 +36,10 @@ pub struct Node {
     _dir: TempDir,
 }
 
-/// Default configuration on free ports.
+/// Returns the default configuration, on free ports.
 pub fn config() -> RpcConfig {
     let api = || ["eth", "net", "web3", "txpool", "pervade"].map(String::from).to_vec();
-    // Blocks are made by the tests: no receipt comes by waiting for it.
+    // The tests mine blocks explicitly, so waiting would never produce a receipt.
     let limits = RpcLimits { receipt_time_max: Duration::ZERO, ..RpcLimits::default() };
     RpcConfig {
         limits,
@@ -51,14 +51,14 @@ pub fn config() -> RpcConfig {
     }
 }
 
-/// Configuration with some limits changed.
+/// Returns the default configuration with modified limits.
 pub fn limited(change: impl FnOnce(&mut RpcLimits)) -> RpcConfig {
     let mut config = config();
     change(&mut config.limits);
     config
 }
 
-impl Node {
+impl TestNode {
     pub async fn start() -> Self {
         Self::start_with(config(), |_| ()).await
     }
@@ -69,7 +69,7 @@ impl Node {
         Self::start_on(spec, StorageOptions::default(), config, change).await
     }
 
-    /// A node of another chain.
+    /// Starts the servers on a custom chain.
     pub async fn start_on(
         spec: ChainSpec,
         options: StorageOptions,
@@ -92,7 +92,7 @@ impl Node {
             cluster: None,
             control: None,
             operator: None,
-            answers: None,
+            responses: None,
             gateway: None,
             accounts: Vec::new(),
             client_version: "Pervade/test".into(),
@@ -105,7 +105,7 @@ impl Node {
         Self { spec, storage, pool, heads, observed, rpc, signer, url, client: reqwest::Client::new(), _dir: dir }
     }
 
-    /// Makes a block of all that the pool offers.
+    /// Mines a block with all executable transactions in the pool.
     pub fn mine(&self) -> ExecutedBlock {
         let parent = self.storage.head();
         let attributes = ProposalAttributes {
@@ -118,7 +118,7 @@ impl Node {
         let mut best = self.pool.best(base_fee);
         let view = self.storage.latest_view();
         let proposal = propose_block(&self.spec, parent.header(), parent.hash, &view, &attributes, &mut best).unwrap();
-        assert!(proposal.refused.is_empty(), "{:?}", proposal.refused);
+        assert!(proposal.rejected.is_empty(), "{:?}", proposal.rejected);
         self.storage.commit(proposal.executed.clone()).unwrap();
         self.pool.on_block(&proposal.executed);
         let _ = self.heads.send(proposal.executed.clone());
@@ -134,7 +134,7 @@ impl Node {
         hex::encode_prefixed(signed.encoded_2718())
     }
 
-    /// A signed transfer of one wei.
+    /// Returns a signed transfer of one wei.
     pub fn transfer(&self, nonce: u64) -> String {
         self.sign(TxLegacy {
             chain_id: Some(CHAIN_ID),
@@ -147,12 +147,12 @@ impl Node {
         })
     }
 
-    /// A signed creation that emits one log.
+    /// Returns a signed contract creation that emits one log.
     pub fn logging(&self, nonce: u64) -> String {
         self.creation(nonce, LOGGING_CODE, 200_000)
     }
 
-    /// A signed creation with this code.
+    /// Returns a signed contract creation with the given init code.
     pub fn creation(&self, nonce: u64, code: &str, gas_limit: u64) -> String {
         self.sign(TxEip1559 {
             chain_id: CHAIN_ID,
@@ -166,30 +166,30 @@ impl Node {
         })
     }
 
-    /// The answer to a raw body: status and text.
+    /// Posts a raw body and returns the response's status and text.
     pub async fn post(&self, body: impl Into<reqwest::Body>) -> (u16, String) {
         let request = self.client.post(&self.url).header("content-type", "application/json").body(body);
         let response = request.send().await.unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
     }
 
-    /// The whole answer to one call.
-    pub async fn answer(&self, method: &str, params: Value) -> Value {
+    /// Calls a method and returns the complete response object.
+    pub async fn response(&self, method: &str, params: Value) -> Value {
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
         serde_json::from_str(&self.post(body).await.1).unwrap()
     }
 
-    /// The result of one call.
+    /// Calls a method and returns its result.
     pub async fn call(&self, method: &str, params: Value) -> Value {
-        let mut answer = self.answer(method, params).await;
-        assert!(answer.get("error").is_none(), "{method}: {answer}");
-        answer["result"].take()
+        let mut response = self.response(method, params).await;
+        assert!(response.get("error").is_none(), "{method}: {response}");
+        response["result"].take()
     }
 
-    /// Code and message of the error of one call.
+    /// Calls a method that must fail, and returns the error's code and message.
     pub async fn error(&self, method: &str, params: Value) -> (i64, String) {
-        let answer = self.answer(method, params).await;
-        let error = answer.get("error").unwrap_or_else(|| panic!("{method} succeeded: {answer}"));
+        let response = self.response(method, params).await;
+        let error = response.get("error").unwrap_or_else(|| panic!("{method} succeeded: {response}"));
         (error["code"].as_i64().unwrap(), error["message"].as_str().unwrap().to_owned())
     }
 
@@ -197,7 +197,7 @@ impl Node {
         self.call("eth_sendRawTransaction", json!([raw])).await
     }
 
-    /// Sends and mines `count` logging transactions, one a block.
+    /// Mines `count` blocks, each with one transaction that emits a log.
     pub async fn mine_logs(&self, count: u64) {
         for nonce in 0..count {
             self.send(self.logging(nonce)).await;
@@ -210,7 +210,7 @@ impl Node {
     }
 }
 
-/// The account that has money.
+/// Returns the funded account.
 pub fn signer() -> PrivateKeySigner {
     PrivateKeySigner::from_slice(&[1; 32]).unwrap()
 }
@@ -232,7 +232,7 @@ impl From<TxEip1559> for Unsigned {
     }
 }
 
-/// Shanghai rules from the start: a chain that needs no system contracts.
+/// Returns a genesis with Shanghai rules, which need no system contracts.
 fn genesis(rich: Address) -> Value {
     json!({
         "config": {

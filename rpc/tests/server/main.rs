@@ -1,4 +1,4 @@
-//! The servers as a client sees them.
+//! Integration tests that call the servers as a client would.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod access;
 mod browse;

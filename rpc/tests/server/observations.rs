@@ -1,22 +1,22 @@
-//! Traces, observations, receipt proofs, and their subscriptions.
+//! Tests asset history, observation queries, receipt proofs and the `pervade` subscriptions.
 
-use super::harness::{LOGGING_CODE, Node};
+use super::harness::{LOGGING_CODE, TestNode};
 use alloy_consensus::TxReceipt;
 use alloy_primitives::{Address, B256, Bytes, Log, LogData, U256, address, keccak256};
 use jsonrpsee::{core::client::SubscriptionClientT, rpc_params};
 use pervade_rpc::ObservedBlock;
-use pervade_storage::{BlockObservations, ObservationRecord, Origin};
+use pervade_storage::{BlockObservations, ObservationOrigin, ObservationRecord};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 const THINGS: Address = address!("0000000000000000000000000000000000007101");
 const BOX: B256 = B256::repeat_byte(0xb0);
 
-fn record(number: u64, origin: Origin) -> ObservationRecord {
+fn record(number: u64, origin: ObservationOrigin) -> ObservationRecord {
     ObservationRecord {
         origin,
         transaction: 0,
-        log: (origin != Origin::Call).then_some(0),
+        log: (origin != ObservationOrigin::Call).then_some(0),
         source: B256::with_last_byte(number as u8),
         mapping_id: B256::repeat_byte(9),
         subject: BOX,
@@ -30,19 +30,19 @@ fn record(number: u64, origin: Origin) -> ObservationRecord {
     }
 }
 
-/// Five blocks with a log each; each says two things of one box, one as a log and one as a call.
-async fn observed() -> Node {
-    let node = Node::start().await;
+/// Starts a node with five blocks. Each has two observations of one box, one from a log and one from a call.
+async fn observed() -> TestNode {
+    let node = TestNode::start().await;
     node.mine_logs(5).await;
-    node.storage.begin_observations(1).unwrap();
+    node.storage.start_observation_index(1).unwrap();
     for number in 1..=5 {
-        node.storage.put_observations(number, &said(number)).unwrap();
+        node.storage.put_observations(number, &block_observations(number)).unwrap();
     }
     node
 }
 
-fn said(number: u64) -> BlockObservations {
-    let observations = vec![record(number, Origin::Event), record(number, Origin::Call)];
+fn block_observations(number: u64) -> BlockObservations {
+    let observations = vec![record(number, ObservationOrigin::Event), record(number, ObservationOrigin::Call)];
     BlockObservations { observations, bindings: Vec::new() }
 }
 
@@ -51,9 +51,9 @@ fn values(page: &Value) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_trace_has_block_transaction_raw_log_and_canonical_form() {
+async fn asset_history_includes_provenance_and_decoded_value() {
     let node = observed().await;
-    let page = node.call("pervade_trace", json!([BOX])).await;
+    let page = node.call("pervade_getAssetHistory", json!([BOX])).await;
     assert_eq!((&page["fromBlock"], &page["toBlock"], &page["next"]), (&json!("0x1"), &json!("0x5"), &Value::Null));
     assert_eq!(values(&page).len(), 10);
     let block = node.storage.block(2).unwrap().unwrap();
@@ -63,20 +63,26 @@ async fn a_trace_has_block_transaction_raw_log_and_canonical_form() {
     assert_eq!((&event["origin"], &event["from"]), (&json!("event"), &json!(node.signer.address())));
     assert_eq!((&event["log"]["logIndex"], event.get("input")), (&json!("0x0"), None));
     assert_eq!(event["log"]["topics"], json!([B256::with_last_byte(0x2a)]));
-    let said = &event["observation"];
-    assert_eq!((&said["value"], &said["unit"], &said["exponent"]), (&json!(2.05), &json!("Cel"), &json!(-2)));
-    assert_eq!((&said["kind"], &said["timeMs"], &said["iri"]), (&json!("number"), &json!("0x7d0"), &Value::Null));
+    let observation = &event["observation"];
+    assert_eq!(
+        (&observation["value"], &observation["unit"], &observation["exponent"]),
+        (&json!(2.05), &json!("Cel"), &json!(-2))
+    );
+    assert_eq!(
+        (&observation["kind"], &observation["timeMs"], &observation["iri"]),
+        (&json!("number"), &json!("0x7d0"), &Value::Null)
+    );
     assert_eq!((&call["origin"], &call["input"], call.get("log")), (&json!("call"), &json!(LOGGING_CODE), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_are_paged_and_filtered() {
+async fn paginates_and_filters_observations() {
     let node = observed().await;
     let mut cursor = Value::Null;
     let mut all = Vec::new();
     loop {
         let range = json!({"limit": "0x3", "cursor": cursor, "fromBlock": "0x2", "toBlock": "latest"});
-        let page = node.call("pervade_trace", json!([BOX, range])).await;
+        let page = node.call("pervade_getAssetHistory", json!([BOX, range])).await;
         assert!(values(&page).len() <= 3);
         all.extend(values(&page));
         cursor = page["next"].clone();
@@ -94,36 +100,36 @@ async fn answers_are_paged_and_filtered() {
         Vec::<Value>::new()
     );
     assert_eq!(values(&node.call("pervade_getObservations", json!([])).await).len(), 10);
-    for (wrong, code) in [
+    for (invalid, code) in [
         (json!([]), -32602),
         (json!([BOX, {"fromBlock": "0x3", "toBlock": "0x2"}]), -32602),
         (json!([BOX, {"toBlock": "0x6"}]), -32602),
         (json!([BOX, {"cursor": format!("{:#x}", U256::MAX)}]), -32602),
         (json!([BOX, {"from": "0x1"}]), -32602),
     ] {
-        assert_eq!(node.error("pervade_trace", wrong.clone()).await.0, code, "{wrong}");
+        assert_eq!(node.error("pervade_getAssetHistory", invalid.clone()).await.0, code, "{invalid}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_an_index_a_question_says_so() {
-    let node = Node::start().await;
-    let (code, message) = node.error("pervade_trace", json!([BOX])).await;
+async fn query_fails_without_observation_index() {
+    let node = TestNode::start().await;
+    let (code, message) = node.error("pervade_getAssetHistory", json!([BOX])).await;
     assert_eq!(code, -32000);
-    assert!(message.contains("no index of observations"), "{message}");
+    assert!(message.contains("observation index is not available"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_index_that_is_behind_says_how_far_it_is() {
+async fn lagging_index_reports_its_last_block() {
     let node = observed().await;
     node.send(node.logging(5)).await;
     node.mine();
-    let page = node.call("pervade_trace", json!([BOX])).await;
+    let page = node.call("pervade_getAssetHistory", json!([BOX])).await;
     assert_eq!((&page["toBlock"], values(&page).len()), (&json!("0x5"), 10));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receipt_proof_leads_from_the_header_to_the_receipt() {
+async fn receipt_proof_links_header_to_receipt() {
     let node = observed().await;
     let block = node.storage.block(3).unwrap().unwrap();
     let hash = *block.block.body.transactions[0].tx_hash();
@@ -139,7 +145,7 @@ async fn a_receipt_proof_leads_from_the_header_to_the_receipt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn observations_are_announced_to_those_whose_filter_they_fit() {
+async fn notifies_subscribers_of_matching_observations() {
     let node = observed().await;
     let client = node.ws().await;
     let mut boxes = client
@@ -160,9 +166,11 @@ async fn observations_are_announced_to_those_whose_filter_they_fit() {
         .await
         .unwrap();
     for number in 1..=2 {
-        node.observed.send(Arc::new(ObservedBlock { number, observations: said(number).observations })).unwrap();
+        node.observed
+            .send(Arc::new(ObservedBlock { number, observations: block_observations(number).observations }))
+            .unwrap();
     }
-    let trace = node.call("pervade_trace", json!([BOX])).await;
+    let trace = node.call("pervade_getAssetHistory", json!([BOX])).await;
     for index in 0..4 {
         assert_eq!(boxes.next().await.unwrap().unwrap(), trace["observations"][index]);
     }
@@ -171,11 +179,15 @@ async fn observations_are_announced_to_those_whose_filter_they_fit() {
     assert!(
         client.subscribe::<Value, _>("pervade_subscribe", rpc_params!["heads"], "pervade_unsubscribe").await.is_err()
     );
-    assert_eq!(node.error("pervade_subscribe", json!(["requests"])).await.0, -32601, "needs a WebSocket");
+    assert_eq!(
+        node.error("pervade_subscribe", json!(["requests"])).await.0,
+        -32601,
+        "subscriptions require a WebSocket"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_are_announced_as_they_come_to_another_status() {
+async fn notifies_subscribers_of_request_status_changes() {
     let node = observed().await;
     let client = node.ws().await;
     let (thing, requester) = (B256::repeat_byte(7), Address::repeat_byte(8));

@@ -1,13 +1,13 @@
-//! Reads of blocks, transactions, receipts, state and fees.
+//! Tests the methods that read blocks, transactions, receipts, state and fees.
 use super::harness;
 
-use super::harness::{CHAIN_ID, LOGGING_CODE, Node, RECEIVER};
+use super::harness::{CHAIN_ID, LOGGING_CODE, RECEIVER, TestNode};
 use alloy_primitives::{B256, keccak256};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_says_which_chain_and_program_it_is() {
-    let node = Node::start().await;
+async fn reports_chain_and_client_version() {
+    let node = TestNode::start().await;
     assert_eq!(node.call("eth_chainId", json!([])).await, json!(format!("{CHAIN_ID:#x}")));
     assert_eq!(node.call("net_version", json!([])).await, json!(CHAIN_ID.to_string()));
     assert_eq!(node.call("web3_clientVersion", json!([])).await, json!("Pervade/test"));
@@ -18,8 +18,8 @@ async fn a_node_says_which_chain_and_program_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn routers_learn_what_the_node_has() {
-    let node = Node::start().await;
+async fn capabilities_report_retained_data() {
+    let node = TestNode::start().await;
     let found = node.call("eth_capabilities", json!([])).await;
     let head = node.storage.head();
     assert_eq!(found["head"], json!({"number": format!("{:#x}", head.number()), "hash": head.hash}));
@@ -33,8 +33,8 @@ async fn routers_learn_what_the_node_has() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn things_and_requests_that_are_not_there_are_null() {
-    let node = Node::start().await;
+async fn unknown_things_and_requests_are_null() {
+    let node = TestNode::start().await;
     assert_eq!(node.call("pervade_getThing", json!([B256::ZERO])).await, Value::Null);
     assert_eq!(node.call("pervade_getRequest", json!(["0x1", "latest"])).await, Value::Null);
     let page = node.call("pervade_getRequests", json!([{"thing": B256::ZERO}])).await;
@@ -44,7 +44,7 @@ async fn things_and_requests_that_are_not_there_are_null() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transfer_is_seen_in_pool_block_and_state() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let hash = node.send(node.transfer(0)).await;
     let pooled = node.call("eth_getTransactionByHash", json!([hash])).await;
     assert_eq!((&pooled["blockHash"], &pooled["hash"]), (&Value::Null, &hash));
@@ -70,7 +70,7 @@ async fn a_transfer_is_seen_in_pool_block_and_state() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blocks_by_number_tag_and_hash_are_the_same() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     node.send(node.transfer(0)).await;
     let mined = node.mine();
     let block = node.call("eth_getBlockByNumber", json!(["0x1", true])).await;
@@ -88,8 +88,8 @@ async fn blocks_by_number_tag_and_hash_are_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_exist_is_null_or_an_error_as_in_geth() {
-    let node = Node::start().await;
+async fn missing_data_is_null_or_error_as_in_geth() {
+    let node = TestNode::start().await;
     let hash = B256::repeat_byte(9);
     for (method, params) in [
         ("eth_getBlockByNumber", json!(["0x5", true])),
@@ -111,8 +111,8 @@ async fn what_does_not_exist_is_null_or_an_error_as_in_geth() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn state_of_contracts_and_its_proof() {
-    let node = Node::start().await;
+async fn reads_and_proves_contract_state() {
+    let node = TestNode::start().await;
     node.mine_logs(1).await;
     let contract = node.signer.address().create(0);
     let word = |n: u64| json!(format!("0x{n:064x}"));
@@ -130,24 +130,24 @@ async fn state_of_contracts_and_its_proof() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_succeed_revert_and_take_overrides() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     node.mine();
     let call = |code: &str| json!({"data": code});
-    // Returns NUMBER.
+    // The code returns NUMBER.
     let number = "0x4360005260206000f3";
     assert_eq!(node.call("eth_call", json!([call(number), "latest"])).await, json!(format!("0x{:064x}", 1)));
     let at_nine = node.call("eth_call", json!([call(number), "latest", {}, {"number": "0x9"}])).await;
     assert_eq!(at_nine, json!(format!("0x{:064x}", 9)));
-    // The same as the code of an account that has none.
+    // Run the same code as an override on an empty account.
     let target = "0x00000000000000000000000000000000000000cc";
     let overrides = json!({target: {"code": number}});
     let overridden = node.call("eth_call", json!([{"to": target}, "latest", overrides])).await;
     assert_eq!(overridden, json!(format!("0x{:064x}", 1)));
 
     let reverting = "0x602a60005260206000fd";
-    let answer = node.answer("eth_call", json!([call(reverting), "latest"])).await;
-    assert_eq!((&answer["error"]["code"], &answer["error"]["message"]), (&json!(3), &json!("execution reverted")));
-    assert_eq!(answer["error"]["data"], json!(format!("0x{:064x}", 42)));
+    let response = node.response("eth_call", json!([call(reverting), "latest"])).await;
+    assert_eq!((&response["error"]["code"], &response["error"]["message"]), (&json!(3), &json!("execution reverted")));
+    assert_eq!(response["error"]["data"], json!(format!("0x{:064x}", 42)));
     assert_eq!(node.error("eth_estimateGas", json!([call(reverting)])).await.0, 3);
     assert_eq!(node.error("eth_call", json!([call("0xfe"), "latest"])).await.0, -32000);
 
@@ -159,7 +159,7 @@ async fn calls_succeed_revert_and_take_overrides() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fees_follow_the_chain() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     node.send(node.transfer(0)).await;
     let head = node.mine();
     let base_fee = head.block.header().base_fee_per_gas.unwrap();
@@ -173,16 +173,20 @@ async fn fees_follow_the_chain() {
     assert_eq!(node.call("eth_maxPriorityFeePerGas", json!([])).await, json!(format!("{tip:#x}")));
     assert_eq!(node.call("eth_gasPrice", json!([])).await, json!(format!("{:#x}", harness::GAS_PRICE)));
     assert_eq!(node.error("eth_feeHistory", json!(["0x1", "0x9"])).await.0, -32000);
-    assert_eq!(node.call("eth_feeHistory", json!([5, "latest", [10, 90]])).await, history, "as geth takes it");
-    // What was seen of a block is kept, and what the next one pays is new.
+    assert_eq!(
+        node.call("eth_feeHistory", json!([5, "latest", [10, 90]])).await,
+        history,
+        "a plain number must be accepted, as in geth"
+    );
+    // The cached tips of the first block are combined with those of the new one.
     node.send(node.logging(1)).await;
     node.mine();
     assert_eq!(node.call("eth_maxPriorityFeePerGas", json!([])).await, json!("0x1"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_pool_shows_what_waits_and_what_is_queued() {
-    let node = Node::start().await;
+async fn txpool_lists_pending_and_queued_transactions() {
+    let node = TestNode::start().await;
     let sender = node.signer.address();
     node.send(node.transfer(0)).await;
     node.send(node.transfer(2)).await;

@@ -1,35 +1,35 @@
-//! The reference in `docs` is what the code says.
+//! Checks that the reference in `docs` matches the code.
 
 use pervade_rpc::reference::{fill, openrpc};
 use serde_json::Value;
 use std::{collections::BTreeSet, env, fs, path::Path};
 
-/// What a file in `docs` must be. With `REWRITE` set it becomes that.
-fn assert_written(file: &str, wanted: impl Fn(&str) -> String) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(file);
+/// Asserts that a file in `docs/reference` is up to date, or rewrites it if `REWRITE` is set.
+fn assert_written(file: &str, expected: impl Fn(&str) -> String) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference").join(file);
     let found = fs::read_to_string(&path).unwrap_or_default();
-    let wanted = wanted(&found);
+    let expected = expected(&found);
     if env::var_os("REWRITE").is_some() {
-        return fs::write(&path, &wanted).unwrap();
+        return fs::write(&path, &expected).unwrap();
     }
-    let difference = wanted.lines().zip(found.lines()).find(|(wanted, found)| wanted != found);
-    assert!(wanted == found, "docs/{file} is not what the code says, run `make reference`: {difference:#?}");
+    let difference = expected.lines().zip(found.lines()).find(|(expected, found)| expected != found);
+    assert!(expected == found, "docs/reference/{file} is out of date; run `make reference`: {difference:#?}");
 }
 
 #[test]
-fn the_documents_are_what_the_code_says() {
+fn generated_reference_is_up_to_date() {
     let document = serde_json::to_string_pretty(&openrpc().unwrap()).unwrap() + "\n";
     assert_written("openrpc.json", |_| document.clone());
     assert_written("json-rpc.md", |text| fill(text).unwrap());
 }
 
 #[test]
-fn every_type_that_is_named_is_there_and_the_other_way_round() {
+fn referenced_and_defined_types_match() {
     let document = openrpc().unwrap();
     let text = document.to_string();
     let named = text.split("#/components/schemas/").skip(1).filter_map(|rest| rest.split('"').next());
-    let there = document["components"]["schemas"].as_object().unwrap().keys().map(String::as_str);
-    assert_eq!(named.collect::<BTreeSet<_>>(), there.collect::<BTreeSet<_>>());
+    let defined = document["components"]["schemas"].as_object().unwrap().keys().map(String::as_str);
+    assert_eq!(named.collect::<BTreeSet<_>>(), defined.collect::<BTreeSet<_>>());
 }
 
 #[test]

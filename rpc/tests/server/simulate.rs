@@ -1,5 +1,5 @@
-//! `eth_simulateV1`: what it answers, and what it refuses. The recorded exchanges of the Execution APIs try the rest.
-use super::harness::{Node, limited};
+//! Tests the results and errors of `eth_simulateV1`. The Execution APIs test vectors cover the remaining cases.
+use super::harness::{TestNode, limited};
 use alloy_primitives::{Address, hex};
 use pervade_evm_ext::{SIMULATED_BLOCKS_MAX, TRANSFER_LOG_ADDRESS};
 use pervade_rpc::limits::SIMULATED_CALLS_MAX;
@@ -8,13 +8,13 @@ use std::time::Duration;
 
 const RECEIVER: Address = Address::repeat_byte(0x77);
 
-fn transfer(node: &Node, wei: &str) -> Value {
+fn transfer(node: &TestNode, wei: &str) -> Value {
     json!({"from": node.signer.address(), "to": RECEIVER, "value": wei})
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn blocks_follow_each_other_and_leave_nothing_behind() {
-    let node = Node::start().await;
+async fn chains_simulated_blocks_without_changing_state() {
+    let node = TestNode::start().await;
     let head = node.call("eth_getBlockByNumber", json!(["latest", false])).await;
     let payload = json!({"blockStateCalls": [
         {"calls": [transfer(&node, "0x5"), transfer(&node, "0x6")]},
@@ -22,7 +22,7 @@ async fn blocks_follow_each_other_and_leave_nothing_behind() {
     ], "traceTransfers": true});
     let blocks = node.call("eth_simulateV1", json!([payload])).await;
     let numbers: Vec<_> = (0..3).map(|index| blocks[index]["number"].clone()).collect();
-    assert_eq!(numbers, [json!("0x1"), json!("0x2"), json!("0x3")], "the gap is filled");
+    assert_eq!(numbers, [json!("0x1"), json!("0x2"), json!("0x3")], "the gap must be filled with an empty block");
     assert_eq!(blocks[0]["parentHash"], head["hash"]);
     assert_eq!(blocks[1]["parentHash"], blocks[0]["hash"]);
     assert_ne!(blocks[0]["stateRoot"], head["stateRoot"]);
@@ -30,16 +30,16 @@ async fn blocks_follow_each_other_and_leave_nothing_behind() {
     assert_eq!((&calls[0]["status"], &calls[0]["gasUsed"]), (&json!("0x1"), &json!("0x5208")));
     assert_eq!(calls[1]["logs"][0]["address"], json!(TRANSFER_LOG_ADDRESS));
     assert_eq!(calls[1]["logs"][0]["data"], json!(format!("0x{:064x}", 6)));
-    assert_eq!(calls[1]["logs"][0]["logIndex"], json!("0x1"), "counted in the block");
-    assert_eq!(blocks[0]["logsBloom"], head["logsBloom"], "logs of transfers are in no receipt");
+    assert_eq!(calls[1]["logs"][0]["logIndex"], json!("0x1"), "the log index must count across the block");
+    assert_eq!(blocks[0]["logsBloom"], head["logsBloom"], "transfer logs must not be in receipts");
     assert_eq!(node.call("eth_getBalance", json!([RECEIVER, "latest"])).await, json!("0x0"));
     assert_eq!(node.call("eth_blockNumber", json!([])).await, json!("0x0"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_transfer_leaves_no_log_and_a_later_block_sees_overridden_slots() {
-    let node = Node::start().await;
-    // Reverts if it gets value, else returns slot 0.
+    let node = TestNode::start().await;
+    // The code reverts if it receives value, and otherwise returns slot 0.
     let contract = Address::repeat_byte(0x55);
     let code = hex::encode_prefixed(hex!("34600c575f545f5260205ff35b5f5ffd"));
     let slot = json!({format!("0x{:064x}", 0): format!("0x{:064x}", 9)});
@@ -56,8 +56,8 @@ async fn a_failed_transfer_leaves_no_log_and_a_later_block_sees_overridden_slots
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_simulated_is_refused_with_the_codes_of_the_execution_apis() {
-    let node = Node::start().await;
+async fn rejects_invalid_simulation_with_standard_codes() {
+    let node = TestNode::start().await;
     let poor = json!({"from": Address::repeat_byte(0x99), "to": RECEIVER, "value": "0x1"});
     let nonce = json!({"from": node.signer.address(), "to": RECEIVER, "nonce": "0x5"});
     let simulate = |blocks: Value, validation: bool| {
@@ -77,14 +77,14 @@ async fn what_cannot_be_simulated_is_refused_with_the_codes_of_the_execution_api
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_greatest_nonce_ends_valid_transactions_only() {
-    let node = Node::start().await;
+async fn maximum_nonce_fails_only_with_validation() {
+    let node = TestNode::start().await;
     let from = Address::repeat_byte(0x99);
     let simulate = |calls: Value, validation: bool| {
         let overrides = json!({from.to_string(): {"nonce": "0xffffffffffffffff"}});
         json!([{"blockStateCalls": [{"stateOverrides": overrides, "calls": calls}], "validation": validation}])
     };
-    // After the greatest one nonces begin again, as in geth.
+    // As in geth, the nonce wraps around after the maximum.
     let twice = json!([{"from": from, "to": RECEIVER}, {"from": from, "to": RECEIVER}]);
     let calls = node.call("eth_simulateV1", simulate(twice.clone(), false)).await[0]["calls"].clone();
     assert_eq!((&calls[0]["status"], &calls[1]["status"]), (&json!("0x1"), &json!("0x1")));
@@ -95,48 +95,48 @@ async fn the_greatest_nonce_ends_valid_transactions_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_cannot_pay_is_told_that_before_what_else_is_wrong_with_the_gas() {
-    let node = Node::start().await;
+async fn insufficient_funds_takes_precedence_over_gas_errors() {
+    let node = TestNode::start().await;
     let call = json!({"from": Address::repeat_byte(0x99), "to": RECEIVER, "value": "0x1", "gas": "0x1"});
     assert_eq!(node.error("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])).await.0, -38014);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_of_a_simulation_are_bounded() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let payload =
         |calls: usize| json!([{"blockStateCalls": [{"calls": vec![json!({"to": RECEIVER, "gas": "0x0"}); calls]}]}]);
-    // At the limit the first call's gas is what is wrong.
+    // At the limit, the request is accepted and fails on the first call's gas.
     assert_eq!(node.error("eth_simulateV1", payload(SIMULATED_CALLS_MAX)).await.0, -38013);
     assert_eq!(node.error("eth_simulateV1", payload(SIMULATED_CALLS_MAX + 1)).await.0, -32005);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn overrides_replace_precompiles_and_move_them() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let (identity, moved) = (Address::with_last_byte(4), Address::repeat_byte(0x44));
     let call = |to: Address, overrides: Value| json!([{"to": to, "input": "0x1234"}, "latest", overrides]);
     assert_eq!(node.call("eth_call", call(identity, json!({}))).await, json!("0x1234"));
-    // Code that returns 32 bytes of zeros.
+    // The code returns 32 zero bytes.
     let replaced = json!({identity.to_string(): {"code": "0x60205ff3"}});
     assert_eq!(node.call("eth_call", call(identity, replaced)).await, json!(format!("0x{:064x}", 0)));
-    let elsewhere = json!({identity.to_string(): {"movePrecompileToAddress": moved}});
-    assert_eq!(node.call("eth_call", call(moved, elsewhere.clone())).await, json!("0x1234"));
-    assert_eq!(node.call("eth_call", call(identity, elsewhere)).await, json!("0x"));
+    let relocated = json!({identity.to_string(): {"movePrecompileToAddress": moved}});
+    assert_eq!(node.call("eth_call", call(moved, relocated.clone())).await, json!("0x1234"));
+    assert_eq!(node.call("eth_call", call(identity, relocated)).await, json!("0x"));
     let sha256 = Address::with_last_byte(2);
     let both = json!({
         sha256.to_string(): {"movePrecompileToAddress": moved},
         identity.to_string(): {"movePrecompileToAddress": moved},
     });
-    assert_eq!(node.call("eth_call", call(moved, both)).await, json!("0x1234"), "the last one that came");
+    assert_eq!(node.call("eth_call", call(moved, both)).await, json!("0x1234"), "the last override must win");
     let itself = json!({identity.to_string(): {"movePrecompileToAddress": identity}});
-    let refused = node.error("eth_call", call(identity, itself)).await;
-    assert_eq!(refused, (-32000, format!("account {identity} is already overridden")));
+    let error = node.error("eth_call", call(identity, itself)).await;
+    assert_eq!(error, (-32000, format!("account {identity} is already overridden")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_simulation_ends_at_its_time_limit_even_between_calls() {
-    let node = Node::start_with(limited(|limits| limits.call_time_max = Duration::ZERO), |_| ()).await;
-    let refused = node.error("eth_simulateV1", json!([{"blockStateCalls": [{}]}])).await;
-    assert_eq!(refused, (-32000, "execution aborted (timeout = 0ms)".into()));
+    let node = TestNode::start_with(limited(|limits| limits.call_time_max = Duration::ZERO), |_| ()).await;
+    let error = node.error("eth_simulateV1", json!([{"blockStateCalls": [{}]}])).await;
+    assert_eq!(error, (-32000, "execution aborted (timeout = 0ms)".into()));
 }

@@ -1,6 +1,6 @@
-//! WebSocket subscriptions and polling filters.
+//! Tests WebSocket subscriptions and polling filters.
 
-use super::harness::{Node, config, limited};
+use super::harness::{TestNode, config, limited};
 use alloy_primitives::B256;
 use jsonrpsee::{
     core::client::{ClientT, Error, Subscription, SubscriptionClientT},
@@ -23,7 +23,7 @@ async fn subscribe(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heads_logs_and_pooled_transactions_are_announced() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let client = node.ws().await;
     let mut heads = subscribe(&client, rpc_params!["newHeads"]).await.unwrap();
     let topic = B256::with_last_byte(0x2a);
@@ -48,24 +48,25 @@ async fn heads_logs_and_pooled_transactions_are_announced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_work_over_a_websocket_too() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let number: String = node.ws().await.request("eth_blockNumber", rpc_params![]).await.unwrap();
     assert_eq!(number, "0x0");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn subscriptions_of_a_client_are_bounded() {
-    // A client alone gets half.
-    let node = Node::start_with(limited(|limits| limits.subscriptions_max = 4), |_| ()).await;
+    // A single client gets half of the limit.
+    let node = TestNode::start_with(limited(|limits| limits.subscriptions_max = 4), |_| ()).await;
     let client = node.ws().await;
     let _first = subscribe(&client, rpc_params!["newHeads"]).await.unwrap();
     let mut second = subscribe(&client, rpc_params!["newHeads"]).await.unwrap();
     assert!(subscribe(&client, rpc_params!["newHeads"]).await.is_err());
-    // jsonrpsee answers a subscription before it knows it, and an end in between is none: after a message it knows it.
+    // jsonrpsee responds before it registers a subscription, and ignores an unsubscribe in between. Wait for a
+    // notification first.
     node.mine();
     second.next().await.unwrap().unwrap();
     second.unsubscribe().await.unwrap();
-    // The place is free once the task behind the subscription has seen its end.
+    // The reservation is released only after the subscription's task has ended.
     let again = tokio::time::timeout(Duration::from_secs(20), async {
         while subscribe(&client, rpc_params!["newHeads"]).await.is_err() {
             tokio::task::yield_now().await;
@@ -76,7 +77,7 @@ async fn subscriptions_of_a_client_are_bounded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn subscriptions_need_a_websocket() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     assert_eq!(node.error("eth_subscribe", json!(["newHeads"])).await.0, -32601);
 }
 
@@ -87,7 +88,7 @@ async fn one_port_serves_both_transports_each_with_its_namespaces() {
     (config.http, config.ws) = (Some(address), Some(address));
     config.http_api = vec!["eth".into()];
     config.ws_api = vec!["net".into()];
-    let node = Node::start_with(config, |_| ()).await;
+    let node = TestNode::start_with(config, |_| ()).await;
     assert_eq!(node.rpc.http, node.rpc.ws);
     assert_eq!(node.call("eth_blockNumber", json!([])).await, json!("0x0"));
     assert_eq!(node.error("net_version", json!([])).await.0, -32601);
@@ -97,8 +98,8 @@ async fn one_port_serves_both_transports_each_with_its_namespaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn polling_filters_tell_everything_once() {
-    let node = Node::start().await;
+async fn polling_filters_report_each_change_once() {
+    let node = TestNode::start().await;
     let blocks = node.call("eth_newBlockFilter", json!([])).await;
     let logs = node.call("eth_newFilter", json!([{}])).await;
     let pending = node.call("eth_newPendingTransactionFilter", json!([])).await;
@@ -117,16 +118,16 @@ async fn polling_filters_tell_everything_once() {
     assert_eq!(node.error("eth_getFilterChanges", json!([logs])).await, (-32000, "filter not found".into()));
 }
 
-/// A WebSocket client that asks for logs and never reads an answer.
-async fn deaf_subscriber(node: &Node) -> TcpStream {
+/// Opens a WebSocket that subscribes to logs and never reads.
+async fn stalled_subscriber(node: &TestNode) -> TcpStream {
     let mut stream = TcpStream::connect(node.rpc.ws.unwrap()).await.unwrap();
     let upgrade = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
     stream.write_all(upgrade.as_bytes()).await.unwrap();
-    let mut answer = [0; 1024];
-    let length = stream.read(&mut answer).await.unwrap();
-    assert!(answer[..length].starts_with(b"HTTP/1.1 101"));
-    // One masked text frame; the mask is zero.
+    let mut response = [0; 1024];
+    let length = stream.read(&mut response).await.unwrap();
+    assert!(response[..length].starts_with(b"HTTP/1.1 101"));
+    // Send one masked text frame with a zero mask.
     let call = br#"{"jsonrpc":"2.0","id":1,"method":"eth_subscribe","params":["logs"]}"#;
     let mut frame = vec![0x81, 0x80 | u8::try_from(call.len()).unwrap(), 0, 0, 0, 0];
     frame.extend_from_slice(call);
@@ -137,12 +138,12 @@ async fn deaf_subscriber(node: &Node) -> TcpStream {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_that_does_not_read_is_dropped() {
     let tight = limited(|limits| (limits.ws_messages_max, limits.ws_send_time_max) = (2, Duration::from_millis(20)));
-    let node = Node::start_with(tight, |_| ()).await;
-    // One log of 100,000 bytes: a few dozen announcements fill the sockets' buffers.
+    let node = TestNode::start_with(tight, |_| ()).await;
+    // Emit one log of 100,000 bytes, so that a few dozen notifications fill the socket buffers.
     node.send(node.creation(0, "0x602a620186a06000a100", 2_000_000)).await;
     let block = node.mine();
     assert_eq!(block.receipts[0].logs[0].data.data.len(), 100_000);
-    let _deaf = deaf_subscriber(&node).await;
+    let _stalled = stalled_subscriber(&node).await;
     while node.heads.receiver_count() == 0 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }

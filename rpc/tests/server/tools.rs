@@ -1,6 +1,6 @@
-//! What tools ask for beside the usual: filled and raw transactions, forks, modules, accounts of a development node.
+//! Tests the methods that development tools need: filled and raw transactions, discovery and node-managed accounts.
 
-use super::harness::{CHAIN_ID, Node, RECEIVER, config, signer};
+use super::harness::{CHAIN_ID, RECEIVER, TestNode, config, signer};
 use alloy_consensus::{Transaction as _, transaction::SignerRecoverable};
 use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, Bytes, U256};
@@ -14,26 +14,30 @@ fn decoded(raw: &Value) -> Transaction {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_receipt_of_a_transaction_that_comes_next_is_waited_for() {
-    let mut patient = config();
-    patient.limits.receipt_time_max = Duration::from_secs(60);
-    let node = Node::start_with(patient, |_| ()).await;
+async fn waits_for_receipt_of_pending_transaction() {
+    let mut long_wait = config();
+    long_wait.limits.receipt_time_max = Duration::from_secs(60);
+    let node = TestNode::start_with(long_wait, |_| ()).await;
     let (next, later) = (node.send(node.transfer(0)).await, node.send(node.transfer(2)).await);
-    assert_eq!(node.call("eth_getTransactionReceipt", json!([later])).await, Value::Null, "nothing makes it come next");
-    let asked = node.call("eth_getTransactionReceipt", json!([next]));
+    assert_eq!(
+        node.call("eth_getTransactionReceipt", json!([later])).await,
+        Value::Null,
+        "a queued transaction must not be waited for"
+    );
+    let receipt_call = node.call("eth_getTransactionReceipt", json!([next]));
     let mined = async {
         while node.heads.receiver_count() == 0 {
             tokio::task::yield_now().await;
         }
         node.mine().block.hash
     };
-    let (receipt, block_hash) = tokio::join!(asked, mined);
+    let (receipt, block_hash) = tokio::join!(receipt_call, mined);
     assert_eq!(receipt["blockHash"], json!(block_hash));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_and_headers_are_had_in_every_form() {
-    let node = Node::start().await;
+async fn serves_raw_transactions_and_headers() {
+    let node = TestNode::start().await;
     let raw = node.transfer(0);
     let hash = node.send(raw.clone()).await;
     assert_eq!(node.call("eth_getRawTransactionByHash", json!([hash])).await, json!(raw), "in the pool");
@@ -53,8 +57,8 @@ async fn transactions_and_headers_are_had_in_every_form() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_is_filled_with_what_it_leaves_out() {
-    let node = Node::start().await;
+async fn fills_missing_transaction_fields() {
+    let node = TestNode::start().await;
     node.send(node.transfer(0)).await;
     let from = node.signer.address();
     let filled = node.call("eth_fillTransaction", json!([{"from": from, "to": RECEIVER, "value": "0x5"}])).await;
@@ -66,8 +70,8 @@ async fn a_transaction_is_filled_with_what_it_leaves_out() {
     let tip = transaction.max_priority_fee_per_gas().unwrap();
     assert_eq!(transaction.max_fee_per_gas(), 2 * base_fee + tip);
     assert_eq!((&tx["nonce"], &tx["gas"], tx.get("gasPrice")), (&json!("0x1"), &json!("0x5208"), Some(&Value::Null)));
-    assert_eq!((tx.get("blockHash"), tx.get("from")), (None, None), "it is in no block, and nobody signed it");
-    // What it says stays.
+    assert_eq!((tx.get("blockHash"), tx.get("from")), (None, None), "an unsent transaction has no block or sender");
+    // Fields that the caller sets are preserved.
     let own = json!([{"from": from, "to": RECEIVER, "nonce": "0x9", "gas": "0x7530", "gasPrice": "0x7"}]);
     let own = decoded(&node.call("eth_fillTransaction", own).await["raw"]);
     assert_eq!((own.nonce(), own.gas_limit(), own.gas_price(), own.chain_id()), (9, 30_000, Some(7), Some(CHAIN_ID)));
@@ -77,14 +81,14 @@ async fn a_transaction_is_filled_with_what_it_leaves_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_development_node_signs() {
-    let node = Node::start().await;
+    let node = TestNode::start().await;
     let transfer = json!([{"from": node.signer.address(), "to": RECEIVER, "value": "0x5"}]);
     assert_eq!(node.call("eth_accounts", json!([])).await, json!([]));
     assert_eq!(node.error("eth_sendTransaction", transfer.clone()).await, (-32000, "unknown account".into()));
-    let node = Node::start_with(config(), |context| context.accounts = vec![signer()]).await;
+    let node = TestNode::start_with(config(), |context| context.accounts = vec![signer()]).await;
     let from = node.signer.address();
     assert_eq!(node.call("eth_accounts", json!([])).await, json!([from]));
-    // At once: each gets a nonce of its own.
+    // Concurrent calls must get distinct nonces.
     let send = || node.call("eth_sendTransaction", transfer.clone());
     tokio::join!(send(), send(), send());
     assert_eq!(node.mine().receipts.len(), 3);
@@ -100,10 +104,10 @@ async fn only_a_development_node_signs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_says_what_it_serves() {
-    let mut little = config();
-    little.http_api = vec!["eth".into()];
-    let node = Node::start_with(little, |_| ()).await;
+async fn reports_enabled_namespaces() {
+    let mut eth_only = config();
+    eth_only.http_api = vec!["eth".into()];
+    let node = TestNode::start_with(eth_only, |_| ()).await;
     assert_eq!(node.call("rpc_modules", json!([])).await, json!({"eth": "1.0", "rpc": "1.0"}));
     assert!(node.call("rpc_discover", json!([])).await["methods"].is_array());
     assert_eq!(node.call("hardhat_getAutomine", json!([])).await, json!(false), "this chain has no validators");
@@ -111,10 +115,10 @@ async fn a_node_says_what_it_serves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_block_is_built_of_the_pools_transactions_and_forgotten() {
+async fn builds_block_without_storing_it() {
     let mut all = config();
     all.http_api.push("testing".into());
-    let node = Node::start_with(all, |_| ()).await;
+    let node = TestNode::start_with(all, |_| ()).await;
     let (first, second) = (node.transfer(0), node.transfer(1));
     node.send(first.clone()).await;
     let head = node.storage.head();
@@ -136,6 +140,6 @@ async fn a_block_is_built_of_the_pools_transactions_and_forgotten() {
     assert_eq!(empty["executionPayload"]["transactions"], json!([]));
     assert_eq!(node.call("eth_blockNumber", json!([])).await, json!("0x0"));
     node.mine();
-    let refused = node.error("testing_buildBlockV1", build(json!([]))).await;
-    assert_eq!(refused, (-32000, "parentHash is not current head".into()));
+    let error = node.error("testing_buildBlockV1", build(json!([]))).await;
+    assert_eq!(error, (-32000, "parentHash is not current head".into()));
 }

@@ -1,19 +1,19 @@
-//! `debug`, `trace` and `ots` as explorers and debuggers ask them.
+//! Tests the `debug`, `trace` and `ots` namespaces, as explorers and debuggers use them.
 
-use super::harness::{CHAIN_ID, GAS_PRICE, Node, RECEIVER, config, limited};
+use super::harness::{CHAIN_ID, GAS_PRICE, RECEIVER, TestNode, config, limited};
 use alloy_consensus::TxLegacy;
 use alloy_primitives::{B256, Bytes, TxKind, U256, hex, keccak256};
 use serde_json::{Value, json};
 
-async fn node() -> Node {
+async fn node() -> TestNode {
     let mut all = config();
     all.http_api.extend(["debug", "trace", "ots"].map(String::from));
-    Node::start_with(all, |_| ()).await
+    TestNode::start_with(all, |_| ()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn traces_are_off_unless_they_are_named() {
-    let node = Node::start().await;
+async fn trace_namespaces_are_disabled_by_default() {
+    let node = TestNode::start().await;
     for method in ["debug_traceTransaction", "trace_transaction", "ots_traceTransaction", "testing_buildBlockV1"] {
         assert_eq!(node.error(method, json!([B256::ZERO])).await.0, -32601, "{method}");
     }
@@ -33,7 +33,7 @@ async fn a_transaction_is_traced_by_steps_and_by_calls() {
     let call = node.call("debug_traceTransaction", json!([hash, tracer])).await;
     assert_eq!((&call["type"], &call["from"]), (&json!("CREATE"), &json!(node.signer.address())));
     assert_eq!(call["logs"][0]["topics"], json!([format!("{:#066x}", 0x2a)]));
-    // All of the block, by number, hash and encoding.
+    // Trace the whole block by number, by hash and by its encoding.
     let both = node.call("debug_traceBlockByNumber", json!(["0x1", tracer])).await;
     assert_eq!((&both[0]["txHash"], &both[0]["result"], both.as_array().unwrap().len()), (&hash, &call, 2));
     assert_eq!(node.call("debug_traceBlockByHash", json!([mined.block.hash, tracer])).await, both);
@@ -43,9 +43,9 @@ async fn a_transaction_is_traced_by_steps_and_by_calls() {
     assert_eq!(node.call("debug_storageRangeAt", range("0x")).await["storage"], json!({}), "before the block");
     node.mine();
     let slots = node.call("debug_storageRangeAt", range("0x")).await;
-    let (place, value) = (format!("{:#066x}", 3), format!("{:#066x}", 7));
-    let hash_of_place = keccak256(B256::with_last_byte(3)).to_string();
-    assert_eq!(slots, json!({"storage": {hash_of_place: {"key": place, "value": value}}, "nextKey": null}));
+    let (slot, value) = (format!("{:#066x}", 3), format!("{:#066x}", 7));
+    let slot_hash = keccak256(B256::with_last_byte(3)).to_string();
+    assert_eq!(slots, json!({"storage": {slot_hash: {"key": slot, "value": value}}, "nextKey": null}));
     assert_eq!(node.call("debug_storageRangeAt", range("0xff")).await["storage"], json!({}));
     for (method, params) in [
         ("debug_traceTransaction", json!([B256::repeat_byte(1)])),
@@ -60,7 +60,7 @@ async fn a_transaction_is_traced_by_steps_and_by_calls() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_is_traced_with_overrides() {
     let node = node().await;
-    // Reverts with the word 7.
+    // The code reverts with the 32-byte value 7.
     let reverting = json!({ RECEIVER.to_string(): {"code": "0x60075f5260205ffd"} });
     let options = json!({"tracer": "callTracer", "stateOverrides": reverting});
     let call = json!({"from": node.signer.address(), "to": RECEIVER, "gasPrice": format!("{GAS_PRICE:#x}")});
@@ -71,7 +71,7 @@ async fn a_call_is_traced_with_overrides() {
     let parity = node.call("trace_call", json!([call, types, "latest", reverting])).await;
     assert_eq!((&parity["trace"][0]["error"], &parity["output"]), (&json!("Reverted"), &traced["output"]));
     assert!(parity["vmTrace"]["ops"].is_array() && parity["stateDiff"].is_object(), "{parity}");
-    // Two calls, the second of which finds what the first one left.
+    // The second call sees the state that the first one leaves.
     let gift = |value: &str| json!([{"from": node.signer.address(), "to": RECEIVER, "value": value}, ["stateDiff"]]);
     let many = node.call("trace_callMany", json!([[gift("0x5"), gift("0x2")], "latest"])).await;
     let balance = |index: usize| many[index]["stateDiff"][RECEIVER.to_string().to_lowercase()]["balance"].clone();
@@ -79,7 +79,7 @@ async fn a_call_is_traced_with_overrides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_are_listed_as_parity_did() {
+async fn serves_parity_style_traces() {
     let node = node().await;
     let created = node.send(node.logging(0)).await;
     node.mine();
@@ -105,12 +105,12 @@ async fn calls_are_listed_as_parity_did() {
         filter.as_object_mut().unwrap().extend(blocks.as_object().unwrap().clone());
         assert_eq!(&node.call("trace_filter", json!([filter])).await, found, "{blocks}");
     }
-    for (wrong, code) in [
+    for (invalid, code) in [
         (json!({"toBlock": "soon"}), -32602),
         (json!({"blockHash": head, "toBlock": "latest"}), -32602),
         (json!({"blockHash": B256::ZERO}), node.error("eth_getLogs", json!([{"blockHash": B256::ZERO}])).await.0),
     ] {
-        assert_eq!(node.error("trace_filter", json!([wrong])).await.0, code, "{wrong}");
+        assert_eq!(node.error("trace_filter", json!([invalid])).await.0, code, "{invalid}");
     }
     let filter = |more: Value| {
         let mut filter = json!({"fromBlock": "0x0", "toBlock": "0x2"});
@@ -126,11 +126,11 @@ async fn calls_are_listed_as_parity_did() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn traces_that_are_too_large_name_the_blocks_that_can_be_had() {
-    // More than the trace of one transfer, less than those of two.
+async fn oversized_trace_error_suggests_smaller_range() {
+    // The limit fits the trace of one transfer, but not of two.
     let mut small = limited(|limits| limits.response_bytes_max = 600);
     small.http_api.push("trace".into());
-    let node = Node::start_with(small, |_| ()).await;
+    let node = TestNode::start_with(small, |_| ()).await;
     node.send(node.transfer(0)).await;
     node.mine();
     node.send(node.transfer(1)).await;
@@ -147,7 +147,7 @@ async fn traces_that_are_too_large_name_the_blocks_that_can_be_had() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_explorer_finds_its_way() {
+async fn serves_otterscan_methods() {
     let node = node().await;
     let sender = node.signer.address();
     let created = node.send(node.creation(0, "0x6001600c60003960016000f300", 100_000)).await;
@@ -162,7 +162,7 @@ async fn an_explorer_finds_its_way() {
     assert_eq!(node.call("ots_getContractCreator", json!([contract])).await, creator);
     assert_eq!(node.call("ots_getContractCreator", json!([RECEIVER])).await, Value::Null);
     assert_eq!(node.call("ots_getTransactionBySenderAndNonce", json!([sender, "0x1"])).await, sent);
-    // As Otterscan has them: plain numbers.
+    // Otterscan sends plain JSON numbers.
     assert_eq!(node.call("ots_getTransactionBySenderAndNonce", json!([sender, 1])).await, sent);
     let header = node.call("erigon_getHeaderByNumber", json!([2])).await;
     assert_eq!(header, node.call("erigon_getHeaderByNumber", json!(["latest"])).await);
@@ -185,9 +185,9 @@ async fn an_explorer_finds_its_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_creation_that_was_taken_back_is_not_the_one_of_the_contract() {
+async fn contract_creator_ignores_reverted_creation() {
     let node = node().await;
-    // Creates a contract with CREATE2, and takes it back if there is calldata.
+    // The factory creates a contract with CREATE2, and reverts if it has calldata.
     let factory = "6c6001600c60003960016000f3005f525f600d60135ff536601c57005b5f5ffd";
     node.send(node.creation(0, &format!("0x7f{factory}5f5260205ff3"), 200_000)).await;
     node.mine();
@@ -213,7 +213,7 @@ async fn a_creation_that_was_taken_back_is_not_the_one_of_the_contract() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn accounts_are_had_page_by_page() {
+async fn paginates_accounts() {
     let node = node().await;
     node.send(node.logging(0)).await;
     node.mine();
@@ -222,11 +222,11 @@ async fn accounts_are_had_page_by_page() {
     };
     let all = page(Value::Null, 0).await;
     let accounts = all["accounts"].as_object().unwrap();
-    // Who sends, what it made, who is paid, and nobody else.
+    // The state has only the sender, its contract and the fee recipient.
     assert_eq!((accounts.len(), all.get("next")), (3, None), "{all}");
     let made = &accounts[&node.signer.address().create(0).to_string()];
-    let (place, value) = (format!("{:#066x}", 3), format!("{:#066x}", 7));
-    assert_eq!((&made["nonce"], &made["storage"]), (&json!(1), &json!({ place: value })));
+    let (slot, value) = (format!("{:#066x}", 3), format!("{:#066x}", 7));
+    assert_eq!((&made["nonce"], &made["storage"]), (&json!(1), &json!({ slot: value })));
     assert_eq!(accounts[&node.signer.address().to_string()]["nonce"], json!(1));
     assert_eq!(format!("0x{}", all["root"].as_str().unwrap()), node.storage.head().header().state_root.to_string());
 
@@ -236,7 +236,7 @@ async fn accounts_are_had_page_by_page() {
         start = one["next"].take();
         found.extend(one["accounts"].as_object().unwrap().clone());
     }
-    assert_eq!(&found, accounts, "the same in pages of one");
+    assert_eq!(&found, accounts, "pages of one account must add up to the full page");
     let before = node.call("debug_accountRange", json!(["0x0", "0x", 10, true, true, false])).await;
     assert_eq!(before["accounts"].as_object().unwrap().len(), 1);
 }

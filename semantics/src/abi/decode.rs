@@ -1,4 +1,4 @@
-//! Payloads to values.
+//! Decodes ABI-encoded calls and events into values.
 use super::signature::{Parameter, Signature, Type};
 use crate::{
     error::Error,
@@ -14,23 +14,23 @@ use std::collections::BTreeMap;
 
 const WORD: usize = 32;
 
-/// Decodes calldata into an object of parameters.
+/// Decodes calldata into an object with one member per parameter.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] for another selector or an encoding that does not fit; [`Error::LimitExceeded`].
+/// Returns an error if the selector does not match, the encoding is invalid, or a limit is exceeded.
 pub fn decode_call(signature: &Signature, payload: &[u8], meter: &mut dyn crate::Meter) -> Result<Value, Error> {
     call(signature, payload, &mut Work::new(meter))
 }
 
-/// Decodes `abi.encode(bytes32[] topics, bytes data)` into an object of parameters.
+/// Decodes `abi.encode(bytes32[] topics, bytes data)` into an object with one member per parameter.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] for another event or an encoding that does not fit; [`Error::LimitExceeded`].
+/// Returns an error if the topics do not match the event, the encoding is invalid, or a limit is exceeded.
 pub fn decode_event(signature: &Signature, payload: &[u8], meter: &mut dyn crate::Meter) -> Result<Value, Error> {
     event(signature, payload, &mut Work::new(meter))
 }
 
-/// The payload of a log.
+/// Encodes a log as the payload that [`decode_event`] expects.
 pub fn event_payload(topics: &[B256], data: &[u8]) -> Vec<u8> {
     let word = |number: usize| {
         let mut word = [0u8; WORD];
@@ -49,36 +49,37 @@ pub fn event_payload(topics: &[B256], data: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn call(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<Value, Error> {
-    let selector = payload.get(..4).ok_or(Error::payload(0, "calldata begins with four bytes of selector"))?;
+    let selector = payload.get(..4).ok_or(Error::payload(0, "calldata is shorter than the 4-byte selector"))?;
     if selector != signature.hash().get(..4).unwrap_or_default() {
-        return Err(Error::payload(0, "a call of another function"));
+        return Err(Error::payload(0, "function selector does not match the signature"));
     }
-    let decoder = Decoder { payload, base: 4 };
+    let decoder = AbiDecoder { payload, base: 4 };
     decoder.tuple(&signature.parameters, 4, 0, work)
 }
 
 pub(crate) fn event(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<Value, Error> {
-    let whole = Decoder { payload, base: 0 };
+    let whole = AbiDecoder { payload, base: 0 };
     let topics_at = whole.pointer(0, 0)?;
     let data_at = whole.pointer(WORD, 0)?;
     let count = whole.length(topics_at, WORD)?;
     let first = topics_at.saturating_add(WORD);
     let mut topics = (0..count).map(|position| first.saturating_add(position.saturating_mul(WORD)));
     if !signature.anonymous {
-        let at = topics.next().ok_or(Error::payload(topics_at, "an event has its hash as first topic"))?;
+        let at = topics.next().ok_or(Error::payload(topics_at, "missing event signature topic"))?;
         if whole.word(at)? != signature.hash().as_slice() {
-            return Err(Error::payload(at, "another event"));
+            return Err(Error::payload(at, "first topic does not match the event signature"));
         }
     }
     let size = whole.length(data_at, 1)?;
     let base = data_at.saturating_add(WORD);
     let end = base.saturating_add(size);
-    let data = Decoder { payload: payload.get(..end).ok_or(Error::payload(data_at, "the payload ends early"))?, base };
+    let data =
+        AbiDecoder { payload: payload.get(..end).ok_or(Error::payload(data_at, "unexpected end of payload"))?, base };
     let plain: Vec<_> = signature.parameters.iter().filter(|parameter| !parameter.indexed).cloned().collect();
     let Value::Object(mut values) = data.tuple(&plain, base, 0, work)? else { return Err(Error::NoValue) };
     for parameter in signature.parameters.iter().filter(|parameter| parameter.indexed) {
         work.step()?;
-        let at = topics.next().ok_or(Error::payload(topics_at, "an indexed parameter has no topic"))?;
+        let at = topics.next().ok_or(Error::payload(topics_at, "missing topic for an indexed parameter"))?;
         let value = if parameter.kind.is_value() {
             whole.value(&parameter.kind, at, 0, 0, work)?
         } else {
@@ -92,14 +93,14 @@ pub(crate) fn event(signature: &Signature, payload: &[u8], work: &mut Work<'_>) 
     }
 }
 
-struct Decoder<'a> {
+struct AbiDecoder<'a> {
     payload: &'a [u8],
-    /// Where the outermost frame begins.
+    /// The offset at which the outermost tuple starts.
     base: usize,
 }
 
-impl<'a> Decoder<'a> {
-    /// Parameters whose heads begin at `frame`, to which their offsets count.
+impl<'a> AbiDecoder<'a> {
+    /// Decodes a tuple whose heads start at `frame`. Its offsets are relative to `frame`.
     fn tuple(&self, parameters: &[Parameter], frame: usize, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
         let mut values = BTreeMap::new();
         let mut at = frame;
@@ -110,30 +111,33 @@ impl<'a> Decoder<'a> {
         Ok(Value::Object(values))
     }
 
-    /// The value whose head is at `at`.
+    /// Decodes the value whose head is at `at`.
     fn value(&self, kind: &Type, at: usize, frame: usize, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
         work.step()?;
         if depth > DEPTH_MAX {
             return Err(Error::limit("nested values", DEPTH_MAX));
         }
         let depth = depth.saturating_add(1);
-        let place = if kind.is_dynamic() { self.pointer(at, frame)? } else { at };
+        let target = if kind.is_dynamic() { self.pointer(at, frame)? } else { at };
         match kind {
             Type::Bytes | Type::Text => {
-                let length = self.length(place, 1)?;
-                let start = place.saturating_add(WORD);
+                let length = self.length(target, 1)?;
+                let start = target.saturating_add(WORD);
                 work.spend(prices::SCAN_BYTE, length)?;
                 let bytes = self.payload.get(start..start.saturating_add(length)).unwrap_or_default();
                 if *kind == Type::Bytes {
                     return Ok(Value::Bytes(bytes.to_vec()));
                 }
-                let text = std::str::from_utf8(bytes).map_err(|_| Error::payload(start, "text is not UTF-8"))?;
+                let text =
+                    std::str::from_utf8(bytes).map_err(|_| Error::payload(start, "string is not valid UTF-8"))?;
                 Ok(Value::Text(text.to_owned()))
             }
             Type::Array(inner, count) => {
                 let (count, start) = match count {
-                    Some(count) => (*count, place),
-                    None => (self.length(place, inner.head_words().saturating_mul(WORD))?, place.saturating_add(WORD)),
+                    Some(count) => (*count, target),
+                    None => {
+                        (self.length(target, inner.head_words().saturating_mul(WORD))?, target.saturating_add(WORD))
+                    }
                 };
                 let stride = inner.head_words().saturating_mul(WORD);
                 let elements = (0..count).map(|position| {
@@ -142,21 +146,21 @@ impl<'a> Decoder<'a> {
                 });
                 Ok(Value::Array(elements.collect::<Result<_, _>>()?))
             }
-            Type::Tuple(members) => self.tuple(members, place, depth, work),
+            Type::Tuple(members) => self.tuple(members, target, depth, work),
             _ => self.elementary(kind, at),
         }
     }
 
     fn elementary(&self, kind: &Type, at: usize) -> Result<Value, Error> {
         let word = self.word(at)?;
-        let padded = Error::payload(at, "padding that no encoder writes");
+        let bad_padding = Error::payload(at, "invalid padding");
         let left = |bytes: usize| word.split_at_checked(WORD.saturating_sub(bytes)).unwrap_or((word, &[]));
         let zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
         Ok(match kind {
             Type::Uint(bits) => {
                 let (padding, number) = left(bits / 8);
                 if !zero(padding) {
-                    return Err(padded);
+                    return Err(bad_padding);
                 }
                 Value::Number(Decimal::new(BigInt::from_bytes_be(Sign::Plus, number), 0)?)
             }
@@ -164,64 +168,64 @@ impl<'a> Decoder<'a> {
                 let (padding, number) = left(bits / 8);
                 let sign = number.first().is_some_and(|byte| byte & 0x80 != 0);
                 if padding.iter().any(|byte| *byte != if sign { 0xff } else { 0 }) {
-                    return Err(padded);
+                    return Err(bad_padding);
                 }
                 Value::Number(Decimal::new(BigInt::from_signed_bytes_be(number), 0)?)
             }
             Type::Bool => match left(1) {
                 (padding, [0]) if zero(padding) => Value::Bool(false),
                 (padding, [1]) if zero(padding) => Value::Bool(true),
-                _ => return Err(padded),
+                _ => return Err(bad_padding),
             },
             Type::Address => {
                 let (padding, address) = left(20);
                 if !zero(padding) {
-                    return Err(padded);
+                    return Err(bad_padding);
                 }
                 Value::Bytes(address.to_vec())
             }
             Type::FixedBytes(count) => {
                 let (bytes, padding) = word.split_at_checked(*count).unwrap_or((word, &[]));
                 if !zero(padding) {
-                    return Err(padded);
+                    return Err(bad_padding);
                 }
                 Value::Bytes(bytes.to_vec())
             }
-            _ => return Err(padded),
+            _ => return Err(bad_padding),
         })
     }
 
     fn word(&self, at: usize) -> Result<&'a [u8], Error> {
         self.payload
             .get(at..at.saturating_add(WORD))
-            .ok_or(Error::payload(at.min(self.payload.len()), "the payload ends early"))
+            .ok_or(Error::payload(at.min(self.payload.len()), "unexpected end of payload"))
     }
 
-    /// A word that holds a number below the payload's size.
-    fn small(&self, at: usize) -> Result<usize, Error> {
+    /// Reads a word as a length or offset, which must not exceed the payload size.
+    fn read_size(&self, at: usize) -> Result<usize, Error> {
         let number = BigInt::from_bytes_be(Sign::Plus, self.word(at)?);
         usize::try_from(&number)
             .ok()
             .filter(|number| *number <= self.payload.len())
-            .ok_or(Error::payload(at, "a length or an offset beyond the end"))
+            .ok_or(Error::payload(at, "length or offset exceeds the payload size"))
     }
 
-    /// Where the offset at `at` leads, counted from `frame`.
+    /// Resolves the offset stored at `at`, which is relative to `frame`.
     fn pointer(&self, at: usize, frame: usize) -> Result<usize, Error> {
-        let place = frame.max(self.base).saturating_add(self.small(at)?);
-        // Something is read there: at least one word, or nothing of a tuple without members.
-        if place > self.payload.len() { Err(Error::payload(at, "an offset beyond the end")) } else { Ok(place) }
+        let target = frame.max(self.base).saturating_add(self.read_size(at)?);
+        // The target may equal the payload length, because an empty tuple occupies no bytes.
+        if target > self.payload.len() { Err(Error::payload(at, "offset is out of bounds")) } else { Ok(target) }
     }
 
-    /// The length at `at`, of elements that have so many bytes at least.
+    /// Reads the length at `at` and checks that the payload can hold that many elements of `bytes_each` bytes.
     fn length(&self, at: usize, bytes_each: usize) -> Result<usize, Error> {
-        let length = self.small(at)?;
+        let length = self.read_size(at)?;
         let end = at.saturating_add(WORD).saturating_add(length.saturating_mul(bytes_each));
-        if end > self.payload.len() { Err(Error::payload(at, "a length beyond the end")) } else { Ok(length) }
+        if end > self.payload.len() { Err(Error::payload(at, "length is out of bounds")) } else { Ok(length) }
     }
 }
 
-/// Whether nothing is lost by calling a number of another width the same.
+/// Returns whether `number` fits in a signed or unsigned integer of `bits` bits.
 pub(super) fn fits(number: &BigInt, bits: usize, signed: bool) -> bool {
     let bits = u64::try_from(bits).unwrap_or(0);
     if !signed {
@@ -234,7 +238,7 @@ pub(super) fn fits(number: &BigInt, bits: usize, signed: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{json::write, meter::Counter};
+    use crate::{json::write, meter::WorkCounter};
 
     fn words(hex: &str) -> Vec<u8> {
         hex.split_whitespace()
@@ -247,15 +251,15 @@ mod tests {
 
     fn decoded(signature: &str, payload: &[u8]) -> String {
         let signature = Signature::parse(signature).unwrap();
-        match decode_call(&signature, payload, &mut Counter::default()) {
+        match decode_call(&signature, payload, &mut WorkCounter::default()) {
             Ok(value) => write(&value),
             Err(error) => error.to_string(),
         }
     }
 
-    /// Examples of the ABI specification.
+    /// The examples come from the Solidity ABI specification.
     #[test]
-    fn calls_of_the_specification_are_decoded() {
+    fn decodes_specification_examples() {
         let baz = words("cdcd77c0 45 1");
         assert_eq!(decoded("baz(uint32 x, bool y)", &baz), r#"{"x":69,"y":true}"#);
         let sam = words("a5643bf2 60 1 a0 4 6461766500000000000000000000000000000000000000000000000000000000 3 1 2 3");
@@ -276,7 +280,7 @@ mod tests {
         let by = B256::from_slice(&words(&"f".repeat(64)));
         let data = words("7 abcd000000000000000000000000000000000000000000000000000000000000");
         let payload = event_payload(&[signature.hash(), B256::repeat_byte(1), by], &data);
-        let Value::Object(values) = decode_event(&signature, &payload, &mut Counter::default()).unwrap() else {
+        let Value::Object(values) = decode_event(&signature, &payload, &mut WorkCounter::default()).unwrap() else {
             panic!()
         };
         assert_eq!(values["by"], Value::Number(Decimal::from(-1)));
@@ -284,12 +288,12 @@ mod tests {
         assert_eq!(values["at"].get("y"), Some(&Value::Bytes(vec![0xab, 0xcd])));
         for topics in [&[][..], &[signature.hash()], &[B256::ZERO, by, by], &[signature.hash(), by, by, by]] {
             let payload = event_payload(topics, &data);
-            assert!(decode_event(&signature, &payload, &mut Counter::default()).is_err());
+            assert!(decode_event(&signature, &payload, &mut WorkCounter::default()).is_err());
         }
     }
 
     #[test]
-    fn encodings_that_no_encoder_writes_are_refused() {
+    fn rejects_invalid_encodings() {
         for (signature, payload) in [
             ("baz(uint32 x, bool y)", "cdcd77c0 45 2"),
             ("baz(uint32 x, bool y)", "cdcd77c0 100000000 1"),
@@ -303,8 +307,8 @@ mod tests {
     }
 
     #[test]
-    fn offsets_that_lead_to_the_same_place_are_bounded_by_steps() {
-        // Every element of a level is the one array of the next level.
+    fn step_limit_bounds_aliased_offsets() {
+        // Every element at one level points to the same array at the next level.
         let signature = Signature::parse("f(uint[][][][] a)").unwrap();
         let mut payload = signature.hash()[..4].to_vec();
         payload.extend(words("20"));
@@ -312,7 +316,7 @@ mod tests {
             payload.extend(words("14"));
             (0..20).for_each(|_| payload.extend(words(offset)));
         }
-        let error = decode_call(&signature, &payload, &mut Counter::default()).unwrap_err();
+        let error = decode_call(&signature, &payload, &mut WorkCounter::default()).unwrap_err();
         assert!(matches!(error, Error::LimitExceeded { what: "steps", .. }), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Values to calldata.
+//! Encodes values as calldata.
 use super::{
     decode::fits,
     signature::{Parameter, Signature, Type},
@@ -8,11 +8,11 @@ use num_bigint::{BigInt, Sign};
 
 const WORD: usize = 32;
 
-/// Encodes a call whose parameters are the members of an object.
+/// Encodes a call whose arguments are the members of an object.
 ///
 /// # Errors
-/// [`Error::NoValue`] for a parameter that is missing or of another kind; [`Error::Inexact`] for a number that is not an
-/// integer or too wide.
+/// Returns [`Error::NoValue`] if an argument is missing or has the wrong type, and [`Error::Inexact`] if a number is
+/// not an integer or does not fit its type.
 pub(crate) fn encode_call(signature: &Signature, values: &Value) -> Result<Vec<u8>, Error> {
     let mut out = signature.hash().get(..4).unwrap_or_default().to_vec();
     out.extend(tuple(&signature.parameters, values)?);
@@ -27,7 +27,7 @@ fn tuple(parameters: &[Parameter], values: &Value) -> Result<Vec<u8>, Error> {
     sequence(&members.collect::<Result<Vec<_>, Error>>()?)
 }
 
-/// Heads, then what they point to.
+/// Encodes a sequence as heads followed by tails.
 fn sequence(members: &[(&Type, &Value)]) -> Result<Vec<u8>, Error> {
     let words = members.iter().fold(0usize, |words, (kind, _)| words.saturating_add(kind.head_words()));
     let head_bytes = words.saturating_mul(WORD);
@@ -72,7 +72,7 @@ fn integer(number: Option<BigInt>, bits: usize, signed: bool) -> Result<Vec<u8>,
     Ok(word(&number))
 }
 
-/// Two's complement in 32 bytes.
+/// Encodes a number as a 32-byte two's complement word.
 fn word(number: &BigInt) -> Vec<u8> {
     let bytes = number.to_signed_bytes_be();
     let bytes = bytes.get(bytes.len().saturating_sub(WORD)..).unwrap_or_default();
@@ -97,11 +97,11 @@ fn prefixed(bytes: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{abi::decode_call, meter::Counter, number::Decimal};
+    use crate::{abi::decode_call, meter::WorkCounter, number::Decimal};
     use std::collections::BTreeMap;
 
     #[test]
-    fn calls_that_are_encoded_are_decoded_to_the_same() {
+    fn calls_round_trip() {
         let signature = Signature::parse("f(int8 a, bytes b, (address to, string[2] names)[] c, uint256 d)").unwrap();
         let object = |members: Vec<(&str, Value)>| {
             Value::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>())
@@ -117,11 +117,11 @@ mod tests {
             ("d", Value::Number(Decimal::new(BigInt::from(2).pow(256) - 1u32, 0).unwrap())),
         ]);
         let payload = encode_call(&signature, &value).unwrap();
-        assert_eq!(decode_call(&signature, &payload, &mut Counter::default()).unwrap(), value);
+        assert_eq!(decode_call(&signature, &payload, &mut WorkCounter::default()).unwrap(), value);
     }
 
     #[test]
-    fn numbers_that_do_not_fit_are_refused() {
+    fn rejects_out_of_range_integers() {
         let encode = |kind: &str, number: i64| {
             let signature = Signature::parse(&format!("f({kind} a)")).unwrap();
             let value = Value::Object(BTreeMap::from([("a".to_owned(), Value::Number(Decimal::from(number)))]));

@@ -1,11 +1,11 @@
-//! Solidity's ABI, as far as events and calls need it: a signature read from text, and payloads decoded by it.
+//! Parses Solidity signatures and decodes ABI-encoded events and calls.
 //!
-//! A payload of a call is calldata. A payload of an event is `abi.encode(bytes32[] topics, bytes data)`, which
-//! [`event_payload`] makes.
+//! The payload of a call is its calldata. The payload of an event is `abi.encode(bytes32[] topics, bytes data)`, as
+//! produced by [`event_payload`].
 //!
-//! Values: integers are numbers, `bool` is a truth value, `string` is text, `address`, `bytesN` and `bytes` are bytes,
-//! arrays and tuples are arrays and objects. An indexed parameter that does not fit a topic is its hash. Padding must be
-//! what an encoder writes; offsets stay inside the payload; every element counts as a step.
+//! Integers decode to numbers, `bool` to a boolean and `string` to a string. `address`, `bytesN` and `bytes` decode to
+//! byte strings, arrays to arrays, and tuples to objects. An indexed parameter that does not fit in a topic decodes to
+//! its hash. Padding must be canonical, offsets must stay inside the payload, and every element costs one step.
 mod decode;
 mod encode;
 mod signature;

@@ -1,30 +1,30 @@
-//! Signatures: `event Transfer(address indexed from, address indexed to, uint256 value)`.
+//! Parses signatures such as `event Transfer(address indexed from, address indexed to, uint256 value)`.
 use crate::limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX, SELECTOR_BYTES_MAX};
 use alloy_primitives::{B256, keccak256};
 
-/// A function or an event with its parameters.
+/// The signature of a function or event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Signature {
-    /// Its name.
+    /// The function or event name.
     pub name: String,
-    /// What it takes.
+    /// The parameters, in order.
     pub parameters: Vec<Parameter>,
-    /// An event without its hash as first topic.
+    /// Whether this is an anonymous event, which has no signature hash as its first topic.
     pub anonymous: bool,
 }
 
-/// A parameter, or a member of a tuple.
+/// A parameter or a tuple member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
-    /// Its name; the position in decimal if it has none.
+    /// The name, or the decimal index if the parameter is unnamed.
     pub name: String,
-    /// Its type.
+    /// The ABI type.
     pub kind: Type,
-    /// Stands in a topic.
+    /// Whether the parameter is stored in a topic.
     pub indexed: bool,
 }
 
-/// A type of Solidity's ABI.
+/// A Solidity ABI type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Type {
     /// `uintN`
@@ -47,44 +47,45 @@ pub enum Type {
     Tuple(Vec<Parameter>),
 }
 
-/// Words in a payload at its limit: no static type is larger.
+/// The number of words in a payload of maximum size. No static type may be larger.
 const WORDS_MAX: usize = PAYLOAD_BYTES_MAX / 32;
 
 impl Signature {
-    /// Reads a signature, with or without `event` or `function` before it and modifiers or results after it.
+    /// Parses a signature. A leading `event` or `function` keyword and trailing modifiers or return types are allowed.
     ///
     /// # Errors
-    /// What is wrong, with the byte.
+    /// Returns a message that describes the syntax error and its byte offset.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.len() > SELECTOR_BYTES_MAX {
-            return Err(format!("a signature has at most {SELECTOR_BYTES_MAX} bytes"));
+            return Err(format!("signature is longer than {SELECTOR_BYTES_MAX} bytes"));
         }
-        let mut parser = Parser { text, at: 0 };
+        let mut parser = SignatureParser { text, at: 0 };
         let mut name = parser.word();
         if matches!(name, "event" | "function") && parser.peek() != Some('(') {
             name = parser.word();
         }
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
-            return Err(parser.error("a name must stand here"));
+            return Err(parser.error("expected a name"));
         }
         let parameters = parser.parameters(0)?;
         let rest = parser.text.get(parser.at..).unwrap_or_default().trim_end_matches(';').trim();
         Ok(Self { name: name.to_owned(), parameters, anonymous: rest == "anonymous" })
     }
 
-    /// `Transfer(address,address,uint256)`
+    /// Returns the canonical signature, such as `Transfer(address,address,uint256)`.
     pub fn canonical(&self) -> String {
         format!("{}{}", self.name, tuple_text(&self.parameters))
     }
 
-    /// Hash of the canonical text: first topic of an event, and in its first four bytes a function's selector.
+    /// Returns the hash of the canonical signature. It is an event's first topic, and its first four bytes are a
+    /// function's selector.
     pub fn hash(&self) -> B256 {
         keccak256(self.canonical())
     }
 }
 
 impl Type {
-    /// Has a place of its own behind the heads.
+    /// Returns whether the type is dynamic, so that its data is stored in the tail.
     pub(super) fn is_dynamic(&self) -> bool {
         match self {
             Self::Bytes | Self::Text | Self::Array(_, None) => true,
@@ -94,7 +95,7 @@ impl Type {
         }
     }
 
-    /// Words of its head.
+    /// Returns the number of words in the type's head.
     pub(super) fn head_words(&self) -> usize {
         match self {
             _ if self.is_dynamic() => 1,
@@ -106,7 +107,7 @@ impl Type {
         }
     }
 
-    /// Fits a topic as it is.
+    /// Returns whether this is a value type, which is stored in a topic without hashing.
     pub(super) fn is_value(&self) -> bool {
         !matches!(self, Self::Bytes | Self::Text | Self::Array(..) | Self::Tuple(_))
     }
@@ -132,15 +133,15 @@ fn tuple_text(members: &[Parameter]) -> String {
     format!("({})", types.join(","))
 }
 
-struct Parser<'a> {
+struct SignatureParser<'a> {
     text: &'a str,
     at: usize,
 }
 
-impl<'a> Parser<'a> {
+impl<'a> SignatureParser<'a> {
     fn parameters(&mut self, depth: usize) -> Result<Vec<Parameter>, String> {
         if depth >= DEPTH_MAX {
-            return Err(self.error("types nest at most 16 times"));
+            return Err(self.error("types are nested more than 16 levels deep"));
         }
         self.expect('(')?;
         let mut parameters: Vec<Parameter> = Vec::new();
@@ -150,7 +151,7 @@ impl<'a> Parser<'a> {
         loop {
             let parameter = self.parameter(parameters.len(), depth.saturating_add(1))?;
             if parameters.iter().any(|known| known.name == parameter.name) {
-                return Err(self.error("a name stands twice"));
+                return Err(self.error("duplicate parameter name"));
             }
             parameters.push(parameter);
             if self.take(')') {
@@ -181,14 +182,14 @@ impl<'a> Parser<'a> {
             match elementary(word) {
                 Some(kind) => kind,
                 None if word == "tuple" && self.peek() == Some('(') => Type::Tuple(self.parameters(depth)?),
-                None => return Err(self.error("a type of the ABI must stand here")),
+                None => return Err(self.error("expected an ABI type")),
             }
         };
         let mut dimensions = 0usize;
         while self.take('[') {
             dimensions = dimensions.saturating_add(1);
             if dimensions.saturating_add(depth) > DEPTH_MAX {
-                return Err(self.error("types nest at most 16 times"));
+                return Err(self.error("types are nested more than 16 levels deep"));
             }
             let digits = self.word();
             self.expect(']')?;
@@ -196,13 +197,13 @@ impl<'a> Parser<'a> {
                 "" => None,
                 digits => match digits.parse::<usize>().ok().filter(|count| (1..=WORDS_MAX).contains(count)) {
                     Some(count) => Some(count),
-                    None => return Err(self.error("an array of that length does not fit a payload")),
+                    None => return Err(self.error("array length is invalid or too large for a payload")),
                 },
             };
             kind = Type::Array(Box::new(kind), count);
         }
         if kind.head_words() > WORDS_MAX {
-            return Err(self.error("a value of this type does not fit a payload"));
+            return Err(self.error("type is too large for a payload"));
         }
         Ok(kind)
     }
@@ -235,7 +236,7 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, character: char) -> Result<(), String> {
-        if self.take(character) { Ok(()) } else { Err(self.error(&format!("{character} must stand here"))) }
+        if self.take(character) { Ok(()) } else { Err(self.error(&format!("expected `{character}`"))) }
     }
 
     fn error(&self, reason: &str) -> String {
@@ -273,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signatures_have_the_hashes_that_solidity_gives_them() {
+    fn hashes_match_solidity() {
         let transfer =
             Signature::parse("event Transfer(address indexed from, address indexed to, uint value);").unwrap();
         assert_eq!(transfer.canonical(), "Transfer(address,address,uint256)");
@@ -287,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_signatures_are_refused() {
+    fn rejects_invalid_signatures() {
         for text in [
             "",
             "f",

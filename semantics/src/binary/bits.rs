@@ -1,30 +1,30 @@
-//! Bits of a payload.
+//! Bit-level access to a payload.
 use num_bigint::{BigInt, Sign};
 
-/// Which bit of a byte comes first.
+/// The order of bits within a byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BitOrder {
-    /// The highest: as in protocols.
-    HighestFirst,
-    /// The lowest: as in bit fields of C on most devices.
-    LowestFirst,
+    /// Most significant bit first, as in network protocols.
+    MsbFirst,
+    /// Least significant bit first, as in C bit fields on most devices.
+    LsbFirst,
 }
 
-/// In which order whole bytes stand.
+/// The byte order of a multi-byte number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Endian {
-    /// ABCD
+    /// Big endian (ABCD).
     Big,
-    /// DCBA
+    /// Little endian (DCBA).
     Little,
-    /// CDAB: the low word first, as many Modbus devices have numbers over two registers.
+    /// Low word first (CDAB), as many Modbus devices store numbers that span two registers.
     LowWordFirst,
-    /// BADC: the bytes of each word are swapped.
+    /// Bytes swapped within each word (BADC).
     SwappedBytes,
 }
 
 impl Endian {
-    /// Bytes in the order ABCD, and back.
+    /// Converts bytes between this order and big endian. The conversion is its own inverse.
     pub(super) fn ordered(self, mut bytes: Vec<u8>) -> Vec<u8> {
         match self {
             Self::Big => {}
@@ -36,7 +36,7 @@ impl Endian {
     }
 }
 
-/// The unsigned number in `count` bits from bit `at`. None beyond the end.
+/// Reads an unsigned number of `count` bits at bit offset `at`. Returns `None` if it extends past the end.
 pub(crate) fn get(bytes: &[u8], at: usize, count: usize, order: BitOrder, endian: Endian) -> Option<BigInt> {
     let end = at.checked_add(count)?;
     if end.div_ceil(8) > bytes.len() {
@@ -51,22 +51,23 @@ pub(crate) fn get(bytes: &[u8], at: usize, count: usize, order: BitOrder, endian
         });
     }
     let whole = match order {
-        BitOrder::HighestFirst => {
-            let behind = end.next_multiple_of(8).checked_sub(end)?;
-            BigInt::from_bytes_be(Sign::Plus, covered) >> behind
+        BitOrder::MsbFirst => {
+            let trailing_bits = end.next_multiple_of(8).checked_sub(end)?;
+            BigInt::from_bytes_be(Sign::Plus, covered) >> trailing_bits
         }
-        BitOrder::LowestFirst => BigInt::from_bytes_le(Sign::Plus, covered) >> (at % 8),
+        BitOrder::LsbFirst => BigInt::from_bytes_le(Sign::Plus, covered) >> (at % 8),
     };
     Some(whole & ((BigInt::from(1) << count) - 1u32))
 }
 
-/// Writes an unsigned number of `count` bits at bit `at`, over zeros. The payload grows as needed.
+/// Writes an unsigned number of `count` bits at bit offset `at`, growing the buffer as needed. The target bits must be
+/// zero.
 pub(crate) fn put(bytes: &mut Vec<u8>, at: usize, count: usize, order: BitOrder, endian: Endian, number: &BigInt) {
     let end = at.saturating_add(count);
     if bytes.len() < end.div_ceil(8) {
         bytes.resize(end.div_ceil(8), 0);
     }
-    let lowest_first = order == BitOrder::LowestFirst;
+    let lowest_first = order == BitOrder::LsbFirst;
     let aligned = at.is_multiple_of(8) && count.is_multiple_of(8);
     let endian = match (aligned, lowest_first) {
         (true, _) => endian,
@@ -88,8 +89,8 @@ pub(crate) fn put(bytes: &mut Vec<u8>, at: usize, count: usize, order: BitOrder,
     }
 }
 
-/// The sign of a decimal and its digits: a minus is F in the place of the highest digit (EN 13757-3, type A), or, if the field is
-/// signed, the highest bit.
+/// Splits a BCD number into its sign and digits. The minus sign is the top bit if the field is signed, and otherwise
+/// 0xF in the top digit (EN 13757-3, type A).
 pub(super) fn decimal_sign(number: BigInt, width: u64, signed: bool) -> (bool, BigInt) {
     let (mark, bits) = if signed { (1u32, 1) } else { (0xf, 4) };
     let shift = width.saturating_sub(bits);
@@ -102,13 +103,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bits_are_found_in_either_order() {
+    fn reads_bits_in_both_orders() {
         let bytes = [0b1010_0001, 0b1100_0011, 0x34];
         let high =
-            |at, count| get(&bytes, at, count, BitOrder::HighestFirst, Endian::Big).map(|n| u32::try_from(n).unwrap());
-        let low = |at, count| {
-            get(&bytes, at, count, BitOrder::LowestFirst, Endian::Little).map(|n| u32::try_from(n).unwrap())
-        };
+            |at, count| get(&bytes, at, count, BitOrder::MsbFirst, Endian::Big).map(|n| u32::try_from(n).unwrap());
+        let low =
+            |at, count| get(&bytes, at, count, BitOrder::LsbFirst, Endian::Little).map(|n| u32::try_from(n).unwrap());
         assert_eq!((high(0, 4), high(4, 8), high(7, 2)), (Some(0b1010), Some(0b0001_1100), Some(0b11)));
         assert_eq!((low(0, 4), low(4, 8), low(7, 2)), (Some(0b0001), Some(0b0011_1010), Some(0b11)));
         assert_eq!((high(8, 16), low(8, 16)), (Some(0xc334), Some(0x34c3)));
@@ -116,11 +116,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_is_got() {
-        for order in [BitOrder::HighestFirst, BitOrder::LowestFirst] {
+    fn bits_round_trip() {
+        for order in [BitOrder::MsbFirst, BitOrder::LsbFirst] {
             for (at, count, number) in [(0, 8, 0x5a), (3, 5, 21), (5, 13, 4_321), (8, 16, 0xbeef), (4, 8, 0xc3)] {
                 let mut bytes = Vec::new();
-                let endian = if order == BitOrder::LowestFirst { Endian::Little } else { Endian::Big };
+                let endian = if order == BitOrder::LsbFirst { Endian::Little } else { Endian::Big };
                 put(&mut bytes, at, count, order, endian, &BigInt::from(number));
                 assert_eq!(get(&bytes, at, count, order, endian), Some(BigInt::from(number)), "{at} {count}");
             }
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn words_and_bytes_may_be_swapped() {
+    fn supports_word_and_byte_swapping() {
         let number = BigInt::from(0x0102_0304_0506_0708u64);
         for (endian, expected) in [
             (Endian::Big, [1, 2, 3, 4, 5, 6, 7, 8]),
@@ -137,9 +137,9 @@ mod tests {
             (Endian::SwappedBytes, [2, 1, 4, 3, 6, 5, 8, 7]),
         ] {
             let mut bytes = Vec::new();
-            put(&mut bytes, 0, 64, BitOrder::HighestFirst, endian, &number);
+            put(&mut bytes, 0, 64, BitOrder::MsbFirst, endian, &number);
             assert_eq!(bytes, expected);
-            assert_eq!(get(&bytes, 0, 64, BitOrder::HighestFirst, endian), Some(number.clone()));
+            assert_eq!(get(&bytes, 0, 64, BitOrder::MsbFirst, endian), Some(number.clone()));
         }
     }
 }

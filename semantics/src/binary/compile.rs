@@ -1,5 +1,5 @@
-//! Layouts from a mapping's document.
-use super::{BitOrder, Case, Endian, Field, Item, Kind, Layout, Otherwise, Size, is_inline};
+//! Compiles the binary layout of a mapping document.
+use super::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, Otherwise, SwitchCase, is_inline};
 use crate::{
     error::Error,
     expression::{Expression, evaluate::signed},
@@ -7,11 +7,11 @@ use crate::{
     limits::{ABSENT_VALUES_MAX, DEPTH_MAX, FIELD_BITS_MAX, PAYLOAD_BYTES_MAX},
     mapping::Members,
     number::{Rational, Rounding},
-    reading::Reading,
+    raw_value::RawValue,
 };
 use num_bigint::{BigInt, Sign};
 
-/// Members of a field.
+/// The JSON members that a field may have.
 const FIELD: [&str; 15] = [
     "name",
     "bits",
@@ -30,54 +30,54 @@ const FIELD: [&str; 15] = [
     "description",
 ];
 
-/// How fields are read that do not say.
+/// The byte order and bit order of fields that do not specify their own.
 #[derive(Clone, Copy)]
-struct Defaults {
+struct FieldDefaults {
     endian: Endian,
     order: BitOrder,
 }
 
-/// Reads `layout`, `endian`, `bitOrder` and `port` of a document.
+/// Compiles the `layout`, `endian`, `bitOrder` and `port` members of a document.
 pub(crate) fn compile_layout(document: Members<'_>) -> Result<Layout, Error> {
     let order = match document.text("bitOrder")? {
-        None | Some("msb") => BitOrder::HighestFirst,
-        Some("lsb") => BitOrder::LowestFirst,
-        Some(_) => return Err(document.wrong("bitOrder", "must be \"msb\" or \"lsb\"")),
+        None | Some("msb") => BitOrder::MsbFirst,
+        Some("lsb") => BitOrder::LsbFirst,
+        Some(_) => return Err(document.invalid("bitOrder", "must be \"msb\" or \"lsb\"")),
     };
-    let usual = if order == BitOrder::LowestFirst { Endian::Little } else { Endian::Big };
-    let endian = endian(document)?.unwrap_or(usual);
-    let items = items(document, "layout", Defaults { endian, order }, 0)?;
+    let default_endian = if order == BitOrder::LsbFirst { Endian::Little } else { Endian::Big };
+    let endian = endian(document)?.unwrap_or(default_endian);
+    let items = items(document, "layout", FieldDefaults { endian, order }, 0)?;
     let looks_ahead = reads_after_repetition(&items, &mut false);
     Ok(Layout { order, endian, port: document.flag("port")?, items, looks_ahead })
 }
 
-/// Whether the scope of these items reads a field after a repetition with scopes of its own.
-fn reads_after_repetition(items: &[Item], repeated: &mut bool) -> bool {
+/// Returns whether `items` read a field after a repetition that has its own scope.
+fn reads_after_repetition(items: &[LayoutItem], repeated: &mut bool) -> bool {
     items.iter().any(|item| match item {
-        Item::Field(field) => *repeated && field.name.is_some(),
-        Item::Compute { .. } => *repeated,
-        Item::When { then, otherwise, .. } => {
+        LayoutItem::Field(field) => *repeated && field.name.is_some(),
+        LayoutItem::Compute { .. } => *repeated,
+        LayoutItem::When { then, otherwise, .. } => {
             reads_after_repetition(then, repeated) || reads_after_repetition(otherwise, repeated)
         }
-        Item::Switch { cases, otherwise, .. } => {
+        LayoutItem::Switch { cases, otherwise, .. } => {
             cases.iter().any(|case| reads_after_repetition(&case.items, repeated))
                 || matches!(otherwise, Otherwise::Items(items) if reads_after_repetition(items, repeated))
         }
-        Item::Repeat { shared: false, .. } => {
+        LayoutItem::Repeat { shared: false, .. } => {
             *repeated = true;
             false
         }
-        Item::Repeat { items, .. } | Item::Window { items, .. } => reads_after_repetition(items, repeated),
+        LayoutItem::Repeat { items, .. } | LayoutItem::Window { items, .. } => reads_after_repetition(items, repeated),
     })
 }
 
-/// Reads a field that stands alone in a rule, with the document's defaults.
+/// Compiles an inline field, which appears in a rule instead of the layout. The layout provides the defaults.
 pub(crate) fn compile_field(value: &Value, at: &str, layout: &Layout) -> Result<Field, Error> {
     let members = Members::new(value, at, &FIELD)?;
     if !members.has("offset") {
-        return Err(members.wrong("offset", "a field outside a layout must say where it is"));
+        return Err(members.invalid("offset", "is required for a field outside the layout"));
     }
-    field(members, Defaults { endian: layout.endian, order: layout.order })
+    field(members, FieldDefaults { endian: layout.endian, order: layout.order })
 }
 
 fn endian(members: Members<'_>) -> Result<Option<Endian>, Error> {
@@ -88,19 +88,19 @@ fn endian(members: Members<'_>) -> Result<Option<Endian>, Error> {
         Some("CDAB") => Ok(Some(Endian::LowWordFirst)),
         Some("BADC") => Ok(Some(Endian::SwappedBytes)),
         Some(_) => {
-            Err(members.wrong("endian", "must be \"big\" or \"ABCD\", \"little\" or \"DCBA\", \"CDAB\" or \"BADC\""))
+            Err(members.invalid("endian", "must be \"big\" or \"ABCD\", \"little\" or \"DCBA\", \"CDAB\" or \"BADC\""))
         }
     }
 }
 
-fn items(members: Members<'_>, name: &str, defaults: Defaults, depth: usize) -> Result<Vec<Item>, Error> {
+fn items(members: Members<'_>, name: &str, defaults: FieldDefaults, depth: usize) -> Result<Vec<LayoutItem>, Error> {
     let list = members.array(name)?.unwrap_or_default();
-    list_of(list, &members.at(name), defaults, depth)
+    compile_items(list, &members.at(name), defaults, depth)
 }
 
-fn list_of(list: &[Value], at: &str, defaults: Defaults, depth: usize) -> Result<Vec<Item>, Error> {
+fn compile_items(list: &[Value], at: &str, defaults: FieldDefaults, depth: usize) -> Result<Vec<LayoutItem>, Error> {
     if depth > DEPTH_MAX {
-        return Err(Error::mapping(at, format!("layouts nest at most {DEPTH_MAX} times")));
+        return Err(Error::mapping(at, format!("layouts may be nested at most {DEPTH_MAX} levels deep")));
     }
     let depth = depth.saturating_add(1);
     let each =
@@ -108,15 +108,15 @@ fn list_of(list: &[Value], at: &str, defaults: Defaults, depth: usize) -> Result
     each.collect()
 }
 
-fn item(value: &Value, at: &str, defaults: Defaults, depth: usize) -> Result<Item, Error> {
+fn item(value: &Value, at: &str, defaults: FieldDefaults, depth: usize) -> Result<LayoutItem, Error> {
     if value.get("compute").is_some() {
         let members = Members::new(value, at, &["name", "compute", "description"])?;
-        let name = name(members)?.ok_or_else(|| members.wrong("name", "a computed number needs a name"))?;
-        return Ok(Item::Compute { name, expression: expression(members, "compute")? });
+        let name = name(members)?.ok_or_else(|| members.invalid("name", "is required for a computed field"))?;
+        return Ok(LayoutItem::Compute { name, expression: expression(members, "compute")? });
     }
     if value.get("when").is_some() {
         let members = Members::new(value, at, &["when", "then", "else", "description"])?;
-        return Ok(Item::When {
+        return Ok(LayoutItem::When {
             condition: expression(members, "when")?,
             then: items(members, "then", defaults, depth)?,
             otherwise: items(members, "else", defaults, depth)?,
@@ -128,7 +128,7 @@ fn item(value: &Value, at: &str, defaults: Defaults, depth: usize) -> Result<Ite
     if value.get("repeat").is_some() {
         let members = Members::new(value, at, &["repeat", "layout", "shared", "description"])?;
         let rest = matches!(members.get("repeat"), Some(Value::Text(text)) if text == "rest");
-        return Ok(Item::Repeat {
+        return Ok(LayoutItem::Repeat {
             count: if rest { None } else { Some(expression(members, "repeat")?) },
             items: items(members, "layout", defaults, depth)?,
             shared: members.flag("shared")?,
@@ -136,49 +136,48 @@ fn item(value: &Value, at: &str, defaults: Defaults, depth: usize) -> Result<Ite
     }
     if value.get("window").is_some() {
         let members = Members::new(value, at, &["window", "layout", "description"])?;
-        return Ok(Item::Window {
+        return Ok(LayoutItem::Window {
             bytes: expression(members, "window")?,
             items: items(members, "layout", defaults, depth)?,
         });
     }
-    field(Members::new(value, at, &FIELD)?, defaults).map(Item::Field)
+    field(Members::new(value, at, &FIELD)?, defaults).map(LayoutItem::Field)
 }
 
-fn switch(members: Members<'_>, defaults: Defaults, depth: usize) -> Result<Item, Error> {
+fn switch(members: Members<'_>, defaults: FieldDefaults, depth: usize) -> Result<LayoutItem, Error> {
     let on = match members.get("switch") {
         Some(Value::Array(list)) => {
             let each = list.iter().enumerate().map(|(position, value)| {
-                expression_of(value).map_err(|reason| members.wrong(&format!("switch/{position}"), reason))
+                parse_expression(value).map_err(|reason| members.invalid(&format!("switch/{position}"), reason))
             });
             each.collect::<Result<Vec<_>, _>>()?
         }
         _ => vec![expression(members, "switch")?],
     };
     let cases = members.get("cases").and_then(Value::as_object);
-    let cases = cases.ok_or_else(|| members.wrong("cases", "must be an object"))?;
+    let cases = cases.ok_or_else(|| members.invalid("cases", "must be an object"))?;
     let mut compiled = Vec::new();
     for (key, list) in cases {
         let name = format!("cases/{key}");
         let parts: Vec<_> = key.split([',', ' ']).filter(|part| !part.is_empty()).collect();
         let keys = parts.iter().map(|part| range(part)).collect::<Option<Vec<_>>>();
         let keys = keys.filter(|keys| keys.len() == on.len());
-        let keys = keys.ok_or_else(|| {
-            members.wrong(&name, "a case has a number (or a range a..b) for each expression of the switch")
-        })?;
-        let list = list.as_array().ok_or_else(|| members.wrong(&name, "must be an array of items"))?;
-        compiled.push(Case { keys, items: list_of(list, &members.at(&name), defaults, depth)? });
+        let keys = keys
+            .ok_or_else(|| members.invalid(&name, "a case needs one number or range (a..b) per switch expression"))?;
+        let list = list.as_array().ok_or_else(|| members.invalid(&name, "must be an array of items"))?;
+        compiled.push(SwitchCase { keys, items: compile_items(list, &members.at(&name), defaults, depth)? });
     }
     let otherwise = match members.get("otherwise") {
-        None => Otherwise::Refuse,
-        Some(Value::Text(text)) if text == "error" => Otherwise::Refuse,
+        None => Otherwise::Reject,
+        Some(Value::Text(text)) if text == "error" => Otherwise::Reject,
         Some(Value::Text(text)) if text == "stop" => Otherwise::Stop,
-        Some(Value::Array(list)) => Otherwise::Items(list_of(list, &members.at("otherwise"), defaults, depth)?),
-        Some(_) => return Err(members.wrong("otherwise", "must be \"error\", \"stop\" or an array of items")),
+        Some(Value::Array(list)) => Otherwise::Items(compile_items(list, &members.at("otherwise"), defaults, depth)?),
+        Some(_) => return Err(members.invalid("otherwise", "must be \"error\", \"stop\" or an array of items")),
     };
-    Ok(Item::Switch { on, cases: compiled, otherwise })
+    Ok(LayoutItem::Switch { on, cases: compiled, otherwise })
 }
 
-/// `7`, `0x1f`, or `1..5` with both ends.
+/// Parses a number (`7`, `0x1f`) or an inclusive range (`1..5`).
 fn range(text: &str) -> Option<(BigInt, BigInt)> {
     match text.split_once("..") {
         Some((low, high)) => Some((integer(low)?, integer(high)?)),
@@ -195,12 +194,12 @@ fn integer(text: &str) -> Option<BigInt> {
 }
 
 fn expression(members: Members<'_>, name: &str) -> Result<Expression, Error> {
-    let value = members.get(name).ok_or_else(|| members.wrong(name, "is missing"))?;
-    expression_of(value).map_err(|reason| members.wrong(name, reason))
+    let value = members.get(name).ok_or_else(|| members.invalid(name, "is missing"))?;
+    parse_expression(value).map_err(|reason| members.invalid(name, reason))
 }
 
-/// A number, or text of an expression.
-fn expression_of(value: &Value) -> Result<Expression, String> {
+/// Parses an expression from a JSON number or string.
+fn parse_expression(value: &Value) -> Result<Expression, String> {
     match value {
         Value::Number(number) => Expression::parse(&number.to_string()),
         Value::Text(text) => Expression::parse(text),
@@ -208,51 +207,51 @@ fn expression_of(value: &Value) -> Result<Expression, String> {
     }
 }
 
-fn field(members: Members<'_>, defaults: Defaults) -> Result<Field, Error> {
+fn field(members: Members<'_>, defaults: FieldDefaults) -> Result<Field, Error> {
     let width = usize::try_from(FIELD_BITS_MAX).unwrap_or(usize::MAX);
     let kind = kind(members)?;
-    let byte_string = matches!(kind, Kind::Text | Kind::Hex | Kind::Bytes);
+    let byte_string = matches!(kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes);
     let size = match (members.get("bits"), members.get("bytes")) {
-        (None, Some(Value::Text(text))) if text == "rest" => Size::Rest,
+        (None, Some(Value::Text(text))) if text == "rest" => FieldSize::Rest,
         (None, Some(Value::Number(_))) => {
-            Size::Bits(members.count("bytes", PAYLOAD_BYTES_MAX)?.unwrap_or(0).saturating_mul(8))
+            FieldSize::Bits(members.count("bytes", PAYLOAD_BYTES_MAX)?.unwrap_or(0).saturating_mul(8))
         }
-        (None, Some(_)) => Size::Bytes(expression(members, "bytes")?),
-        (Some(_), None) => Size::Bits(members.count("bits", PAYLOAD_BYTES_MAX.saturating_mul(8))?.unwrap_or(0)),
-        _ => return Err(members.wrong("bits", "a field has either bits or bytes")),
+        (None, Some(_)) => FieldSize::Bytes(expression(members, "bytes")?),
+        (Some(_), None) => FieldSize::Bits(members.count("bits", PAYLOAD_BYTES_MAX.saturating_mul(8))?.unwrap_or(0)),
+        _ => return Err(members.invalid("bits", "exactly one of bits and bytes is required")),
     };
     let named = members.has("name") || members.has("offset");
     match size {
-        Size::Bits(bits) if byte_string && bits % 8 != 0 => {
-            return Err(members.wrong("bits", "text and bytes have whole bytes"));
+        FieldSize::Bits(bits) if byte_string && bits % 8 != 0 => {
+            return Err(members.invalid("bits", "must be a multiple of 8 for text, hex and bytes fields"));
         }
-        Size::Bits(bits) if named && !byte_string && bits > width => {
-            return Err(members.wrong("bits", format!("a number has at most {width} bits")));
+        FieldSize::Bits(bits) if named && !byte_string && bits > width => {
+            return Err(members.invalid("bits", format!("must be at most {width} for a numeric field")));
         }
-        Size::Bits(bits) if kind == Kind::Float && !matches!(bits, 16 | 32 | 64) => {
-            return Err(members.wrong("bits", "a float has 16, 32 or 64 bits"));
+        FieldSize::Bits(bits) if kind == FieldKind::Float && !matches!(bits, 16 | 32 | 64) => {
+            return Err(members.invalid("bits", "must be 16, 32 or 64 for a float field"));
         }
-        Size::Bits(bits) if matches!(kind, Kind::Decimal { .. }) && bits % 4 != 0 => {
-            return Err(members.wrong("bits", "a decimal has four bits a digit"));
+        FieldSize::Bits(bits) if matches!(kind, FieldKind::Decimal { .. }) && bits % 4 != 0 => {
+            return Err(members.invalid("bits", "must be a multiple of 4 for a BCD field"));
         }
         _ => {}
     }
-    let own = endian(members)?;
-    if let (Some(Endian::LowWordFirst | Endian::SwappedBytes), Size::Bits(bits)) = (own, &size)
+    let explicit_endian = endian(members)?;
+    if let (Some(Endian::LowWordFirst | Endian::SwappedBytes), FieldSize::Bits(bits)) = (explicit_endian, &size)
         && bits % 16 != 0
     {
-        return Err(members.wrong("endian", "CDAB and BADC are for numbers of whole words of 16 bits"));
+        return Err(members.invalid("endian", "CDAB and BADC require a size that is a multiple of 16 bits"));
     }
-    if let (Some(Endian::Little), Size::Bits(bits), BitOrder::HighestFirst) = (own, &size, defaults.order)
+    if let (Some(Endian::Little), FieldSize::Bits(bits), BitOrder::MsbFirst) = (explicit_endian, &size, defaults.order)
         && bits % 8 != 0
     {
-        let reason = "little-endian fields have whole bytes; use shift and mask, or bitOrder \"lsb\"";
-        return Err(members.wrong("endian", reason));
+        let reason = "little-endian fields must be byte-sized; use shift and mask, or bitOrder \"lsb\"";
+        return Err(members.invalid("endian", reason));
     }
     let shift = members.count("shift", width)?.unwrap_or(0);
     let mask = mask(members)?;
     let mut absent = absent(members)?;
-    if let (Kind::Signed, Size::Bits(bits)) = (kind, &size) {
+    if let (FieldKind::Signed, FieldSize::Bits(bits)) = (kind, &size) {
         let bits = u64::try_from(bits.saturating_sub(shift)).unwrap_or(u64::MAX);
         let bits = mask.as_ref().map_or(bits, |mask| bits.min(mask.bits()));
         absent.iter_mut().for_each(|value| *value = with_sign(value, bits));
@@ -261,7 +260,7 @@ fn field(members: Members<'_>, defaults: Defaults) -> Result<Field, Error> {
         name: name(members)?,
         size,
         kind,
-        endian: own.unwrap_or(defaults.endian),
+        endian: explicit_endian.unwrap_or(defaults.endian),
         offset: if members.has("offset") { Some(expression(members, "offset")?) } else { None },
         bit: members.count("bit", 7)?.unwrap_or(0),
         shift: u64::try_from(shift).unwrap_or(0),
@@ -273,17 +272,18 @@ fn field(members: Members<'_>, defaults: Defaults) -> Result<Field, Error> {
     })
 }
 
-/// What a signed field reads where a datasheet gives the bits: `0x8000` is -32768.
-fn with_sign(absent: &Reading, bits: u64) -> Reading {
-    let Reading::Number(number) = absent else { return absent.clone() };
+/// Converts a sentinel that a datasheet gives as raw bits to the value of a signed field. For 16 bits, `0x8000` becomes
+/// -32768.
+fn with_sign(absent: &RawValue, bits: u64) -> RawValue {
+    let RawValue::Number(number) = absent else { return absent.clone() };
     let raw = number.to_scaled(0, Rounding::Exact).ok();
     let raw = raw.filter(|raw| raw.sign() != Sign::Minus && raw.bits() <= bits);
-    raw.map_or_else(|| absent.clone(), |raw| Reading::Number(Rational::from(signed(raw, bits))))
+    raw.map_or_else(|| absent.clone(), |raw| RawValue::Number(Rational::from(signed(raw, bits))))
 }
 
 fn name(members: Members<'_>) -> Result<Option<String>, Error> {
     match members.text("name")? {
-        Some(name) if is_inline(name) => Err(members.wrong("name", "must not begin with @")),
+        Some(name) if is_inline(name) => Err(members.invalid("name", "must not start with @")),
         name => Ok(name.map(str::to_owned)),
     }
 }
@@ -296,41 +296,41 @@ fn mask(members: Members<'_>) -> Result<Option<BigInt>, Error> {
         Some(_) => None,
     };
     let mask = mask.filter(|mask| mask.sign() == Sign::Plus && mask.bits() <= FIELD_BITS_MAX);
-    mask.map(Some).ok_or_else(|| members.wrong("mask", "must be a whole number above 0, such as \"0x3fff\""))
+    mask.map(Some).ok_or_else(|| members.invalid("mask", "must be a positive integer, such as \"0x3fff\""))
 }
 
-/// Raw values that mean that there is none.
-pub(crate) fn absent(members: Members<'_>) -> Result<Vec<Reading>, Error> {
+/// Compiles the `absent` member: the sentinel values that mean "no value".
+pub(crate) fn absent(members: Members<'_>) -> Result<Vec<RawValue>, Error> {
     let list = members.array("absent")?.unwrap_or_default();
     if list.len() > ABSENT_VALUES_MAX {
-        return Err(members.wrong("absent", format!("must have at most {ABSENT_VALUES_MAX} values")));
+        return Err(members.invalid("absent", format!("must have at most {ABSENT_VALUES_MAX} values")));
     }
     let each = list.iter().enumerate().map(|(position, value)| {
-        let reading = match value {
-            Value::Text(text) if text.starts_with("0x") => integer(text).map(|number| Reading::Number(number.into())),
-            other => Reading::from_value(other).ok().flatten(),
+        let raw_value = match value {
+            Value::Text(text) if text.starts_with("0x") => integer(text).map(|number| RawValue::Number(number.into())),
+            other => RawValue::from_value(other).ok().flatten(),
         };
-        reading.ok_or_else(|| members.wrong(&format!("absent/{position}"), "must be a number, text or truth value"))
+        raw_value.ok_or_else(|| members.invalid(&format!("absent/{position}"), "must be a number, string or boolean"))
     });
     each.collect()
 }
 
-fn kind(members: Members<'_>) -> Result<Kind, Error> {
+fn kind(members: Members<'_>) -> Result<FieldKind, Error> {
     let signed = members.flag("signed")?;
     Ok(match members.text("type")? {
-        None if signed => Kind::Signed,
-        None | Some("uint") if !signed => Kind::Unsigned,
-        Some("int") => Kind::Signed,
-        Some("sign-magnitude") => Kind::SignMagnitude,
-        Some("bcd") => Kind::Decimal { signed },
-        Some("float") => Kind::Float,
-        Some("bool") => Kind::Bool,
-        Some("text") => Kind::Text,
-        Some("hex") => Kind::Hex,
-        Some("bytes") => Kind::Bytes,
+        None if signed => FieldKind::Signed,
+        None | Some("uint") if !signed => FieldKind::Unsigned,
+        Some("int") => FieldKind::Signed,
+        Some("sign-magnitude") => FieldKind::SignMagnitude,
+        Some("bcd") => FieldKind::Decimal { signed },
+        Some("float") => FieldKind::Float,
+        Some("bool") => FieldKind::Bool,
+        Some("text") => FieldKind::Text,
+        Some("hex") => FieldKind::Hex,
+        Some("bytes") => FieldKind::Bytes,
         _ => {
             let known = "must be uint, int, sign-magnitude, bcd, float, bool, text, hex or bytes";
-            return Err(members.wrong("type", known));
+            return Err(members.invalid("type", known));
         }
     })
 }

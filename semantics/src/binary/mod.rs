@@ -1,130 +1,134 @@
-//! Binary payloads, described by a layout: a list of items that are read one after another.
+//! Decodes binary payloads according to a layout, which is a list of items that are read in order.
 //!
 //! ```text
-//!  {"name": "temperature", "bits": 16, "signed": true, "endian": "little"}    a field
-//!  {"name": "dew", "compute": "temperature / 10 - 4"}                         a number from others
-//!  {"when": "bit(flags, 2)", "then": [...], "else": [...]}                    items on a condition
+//!  {"name": "temperature", "bits": 16, "signed": true, "endian": "little"}    field
+//!  {"name": "dew", "compute": "temperature / 10 - 4"}                         computed field
+//!  {"when": "bit(flags, 2)", "then": [...], "else": [...]}                    conditional items
 //!  {"switch": ["channel", "type"], "cases": {"1,0x67": [...]}, "otherwise": "stop"}
-//!  {"repeat": "rest", "layout": [...]}                                        tag-length-value, groups, history
-//!  {"window": "size", "layout": [...]}                                        so many bytes, whatever is in them
+//!  {"repeat": "rest", "layout": [...]}                                        repetition: TLV lists, groups, history
+//!  {"window": "size", "layout": [...]}                                        window: consumes exactly `size` bytes
 //! ```
 //!
-//! A cursor of bits moves over the payload. Each repetition has a scope of its own: its fields are seen by what is inside
-//! it, and rules about them apply when it ends. The whole layout is the outermost scope.
+//! A bit cursor advances through the payload. The whole layout is the outermost scope, and each iteration of a
+//! repetition opens a nested scope. A field is visible inside its scope, and the rules that select it are applied when
+//! the scope ends.
 mod bits;
 mod compile;
 mod read;
+mod scopes;
 
 pub(crate) use bits::{BitOrder, Endian, put};
 pub(crate) use compile::{absent, compile_field, compile_layout};
-pub(crate) use read::{Scopes, is_inline, run};
+pub(crate) use read::run;
+pub(crate) use scopes::{Scopes, is_inline};
 
-use crate::{expression::Expression, number::Rational, reading::Reading};
+use crate::{expression::Expression, number::Rational, raw_value::RawValue};
 use num_bigint::BigInt;
 
 /// A compiled layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub(crate) order: BitOrder,
-    /// Of fields that do not say.
+    /// The default byte order of fields.
     pub(crate) endian: Endian,
-    /// The first byte is the port (LoRaWAN's FPort), not the payload's.
+    /// Whether the payload is prefixed with one byte that holds the LoRaWAN FPort.
     pub(crate) port: bool,
-    pub(crate) items: Vec<Item>,
-    /// Fields of the outermost scope stand behind a repetition, whose rules may name them.
+    pub(crate) items: Vec<LayoutItem>,
+    /// Whether the outermost scope has fields after a repetition. Rules that are applied inside the repetition may
+    /// refer to them.
     pub(crate) looks_ahead: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Item {
+pub(crate) enum LayoutItem {
     Field(Field),
     Compute { name: String, expression: Expression },
-    When { condition: Expression, then: Vec<Item>, otherwise: Vec<Item> },
-    Switch { on: Vec<Expression>, cases: Vec<Case>, otherwise: Otherwise },
-    Repeat { count: Option<Expression>, items: Vec<Item>, shared: bool },
-    Window { bytes: Expression, items: Vec<Item> },
+    When { condition: Expression, then: Vec<LayoutItem>, otherwise: Vec<LayoutItem> },
+    Switch { on: Vec<Expression>, cases: Vec<SwitchCase>, otherwise: Otherwise },
+    Repeat { count: Option<Expression>, items: Vec<LayoutItem>, shared: bool },
+    Window { bytes: Expression, items: Vec<LayoutItem> },
 }
 
-/// Ranges, one for each number that the switch looks at, and what they lead to.
+/// A switch case: one inclusive range per switch expression, and the items to read if all of them match.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Case {
+pub(crate) struct SwitchCase {
     keys: Vec<(BigInt, BigInt)>,
-    items: Vec<Item>,
+    items: Vec<LayoutItem>,
 }
 
-impl Case {
-    pub(crate) fn items(&self) -> &[Item] {
+impl SwitchCase {
+    pub(crate) fn items(&self) -> &[LayoutItem] {
         &self.items
     }
 }
 
-/// No case fits.
+/// The action to take when no switch case matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Otherwise {
-    Refuse,
-    /// The innermost repetition, or the layout, ends.
+    Reject,
+    /// Ends the innermost repetition, or the whole layout if there is none.
     Stop,
-    Items(Vec<Item>),
+    Items(Vec<LayoutItem>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Field {
-    /// Without one, it is skipped.
+    /// The field's name. Unnamed fields are skipped.
     pub(crate) name: Option<String>,
-    pub(crate) size: Size,
-    pub(crate) kind: Kind,
+    pub(crate) size: FieldSize,
+    pub(crate) kind: FieldKind,
     pub(crate) endian: Endian,
-    /// Bytes from the beginning of the window, or from its end if negative; else the cursor.
+    /// The byte offset from the start of the window, or from its end if negative. `None` reads at the cursor.
     pub(crate) offset: Option<Expression>,
-    /// Bits after `offset`.
+    /// The number of bits to skip after `offset`.
     pub(crate) bit: usize,
     pub(crate) shift: u64,
     pub(crate) mask: Option<BigInt>,
     pub(crate) scale: Option<Rational>,
     pub(crate) add: Option<Rational>,
-    /// Raw values that mean no value.
-    pub(crate) absent: Vec<Reading>,
-    /// No value, rather than an error, where the payload is too short.
+    /// The sentinel values that mean "no value".
+    pub(crate) absent: Vec<RawValue>,
+    /// Whether a payload that is too short yields no value instead of an error.
     pub(crate) optional: bool,
 }
 
 impl Field {
-    /// Whether its place and size do not depend on other fields.
+    /// Returns whether the field's offset and size are independent of other fields.
     fn is_fixed(&self) -> bool {
         let fixed = |expression: &Expression| expression.names().iter().all(|name| name == "payload.length");
         self.offset.as_ref().is_none_or(fixed)
             && match &self.size {
-                Size::Bytes(bytes) => fixed(bytes),
-                Size::Bits(_) | Size::Rest => true,
+                FieldSize::Bytes(bytes) => fixed(bytes),
+                FieldSize::Bits(_) | FieldSize::Rest => true,
             }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Size {
+pub(crate) enum FieldSize {
     Bits(usize),
     Bytes(Expression),
-    /// Up to the end of the window.
+    /// The remainder of the window.
     Rest,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum FieldKind {
     Unsigned,
-    /// Two's complement.
+    /// A two's complement integer.
     Signed,
-    /// The highest bit is the sign.
+    /// An integer whose top bit is the sign.
     SignMagnitude,
-    /// Four bits a decimal digit. Signed: the highest bit is a minus; else F in the place of the highest digit is one.
+    /// Binary-coded decimal. The minus sign is the top bit if `signed` is set, and otherwise 0xF in the top digit.
     Decimal {
         signed: bool,
     },
-    /// IEEE 754.
+    /// An IEEE 754 float.
     Float,
     Bool,
-    /// UTF-8 up to the first zero byte.
+    /// A UTF-8 string that ends at the first zero byte.
     Text,
-    /// Bytes as text of hexadecimal digits.
+    /// Bytes, returned as a hexadecimal string.
     Hex,
     Bytes,
 }

@@ -1,79 +1,30 @@
-//! Running a layout over a payload.
-use super::{BitOrder, Endian, Field, Item, Kind, Layout, Otherwise, Size, bits};
+//! Reads a payload according to a compiled layout.
+use super::{
+    BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, Otherwise, bits,
+    scopes::{FieldResult, Scopes},
+};
 use crate::{
     error::Error,
     expression::{Expression, evaluate::signed},
     limits::FIELD_BITS_MAX,
     meter::{Work, prices},
     number::{Rational, float16, float32, float64},
-    reading::Reading,
+    raw_value::RawValue,
 };
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
 
-/// What a field holds: a value, none, or something that cannot be read.
-type Found = Result<Option<Reading>, Error>;
-
-/// Fields read so far, scope by scope.
-#[derive(Default)]
-pub(crate) struct Scopes {
-    scopes: Vec<BTreeMap<String, Found>>,
-    /// Fields that stand in rules: seen from everywhere.
-    inline: BTreeMap<String, Found>,
-    /// What the outermost scope holds at its end: seen by rules about repetitions before it.
-    ahead: BTreeMap<String, Found>,
-}
-
-impl Scopes {
-    /// A field, seen from the innermost scope by a rule.
-    ///
-    /// # Errors
-    /// Why its value cannot be read.
-    pub(crate) fn get(&self, name: &str) -> Result<Option<&Reading>, Error> {
-        match self.find(name).or_else(|| self.ahead.get(name)) {
-            None => Ok(None),
-            Some(Ok(reading)) => Ok(reading.as_ref()),
-            Some(Err(error)) => Err(error.clone()),
-        }
-    }
-
-    fn find(&self, name: &str) -> Option<&Found> {
-        match is_inline(name) {
-            true => self.inline.get(name),
-            false => self.scopes.iter().rev().find_map(|scope| scope.get(name)),
-        }
-    }
-
-    /// Whether the innermost scope is the whole layout's.
-    pub(crate) fn is_outermost(&self) -> bool {
-        self.scopes.len() == 1
-    }
-
-    /// Whether the innermost scope itself has read a field. Fields of rules belong to the outermost one.
-    pub(crate) fn read_here(&self, name: &str) -> bool {
-        match is_inline(name) {
-            true => self.is_outermost(),
-            false => self.scopes.last().is_some_and(|scope| scope.contains_key(name)),
-        }
-    }
-
-    fn set(&mut self, name: &str, found: Found) {
-        if is_inline(name) {
-            self.inline.insert(name.to_owned(), found);
-        } else if let Some(scope) = self.scopes.last_mut() {
-            scope.insert(name.to_owned(), found);
-        }
-    }
-}
-
-/// Called when a scope ends.
+/// A callback that runs at the end of each scope.
 pub(crate) type OnScope<'a> = &'a mut dyn FnMut(&Scopes, &mut Work<'_>) -> Result<(), Error>;
 
-/// Reads a payload. `inline` are fields that stand in rules: places of the whole payload, seen from every scope.
-/// Answers where the payload breaks off, if what stands before that counts: see [`Reader::layout`].
+/// Reads a payload and calls `on_scope` at the end of each scope. `inline` holds the inline fields of rules, whose
+/// offsets are relative to the whole payload.
+///
+/// If a trailing list is truncated but the preceding data is usable, returns the truncation error as `Ok(Some(_))`. See
+/// [`LayoutReader::layout`].
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where the payload does not fit the layout; those of `on_scope`.
+/// Returns [`Error::MalformedPayload`] if the payload does not match the layout, and any error from `on_scope`.
 pub(crate) fn run(
     layout: &Layout,
     inline: &[Field],
@@ -83,57 +34,57 @@ pub(crate) fn run(
 ) -> Result<Option<Error>, Error> {
     let mut ahead = BTreeMap::new();
     if layout.looks_ahead {
-        let mut nothing = |_: &Scopes, _: &mut Work<'_>| Ok(());
-        let mut reader = Reader::new(layout, &[], payload, BTreeMap::new(), &mut nothing)?;
+        let mut ignore_scope = |_: &Scopes, _: &mut Work<'_>| Ok(());
+        let mut reader = LayoutReader::new(layout, &[], payload, BTreeMap::new(), &mut ignore_scope)?;
         reader.layout(&layout.items, work)?;
         ahead = reader.scopes.scopes.into_iter().next().unwrap_or_default();
     }
-    let mut reader = Reader::new(layout, inline, payload, ahead, on_scope)?;
-    reader.fields_of_rules(true, work)?;
-    let cut = reader.layout(&layout.items, work)?;
-    reader.end_scope(work).map(|()| cut)
+    let mut reader = LayoutReader::new(layout, inline, payload, ahead, on_scope)?;
+    reader.inline_fields(true, work)?;
+    let truncation = reader.layout(&layout.items, work)?;
+    reader.end_scope(work).map(|()| truncation)
 }
 
-/// Whether the surrounding repetition goes on.
+/// Tells the enclosing repetition whether to continue.
 #[derive(PartialEq, Eq)]
 enum Flow {
-    On,
+    Continue,
     Stop,
 }
 
-struct Reader<'a> {
+struct LayoutReader<'a> {
     payload: &'a [u8],
     inline: &'a [Field],
     order: BitOrder,
-    /// The window of the whole payload.
+    /// The window that covers the whole payload.
     whole: (usize, usize),
-    /// First byte, and the byte after the last.
+    /// The current window, as a half-open byte range.
     window: (usize, usize),
-    /// Bits from the payload's beginning.
+    /// The cursor, in bits from the start of the payload.
     at: usize,
-    /// Passes of the innermost repetition before this one.
+    /// The zero-based iteration index of the innermost repetition.
     index: Option<usize>,
-    /// Whether an item wanted more than its window has.
-    ran_out: bool,
-    /// Whether an offset was counted from an end, which is wrong if the payload breaks off.
+    /// Whether an item extended past the end of its window.
+    overran: bool,
+    /// Whether an offset was relative to the end of a window. Such offsets are wrong if the payload is truncated.
     from_end: bool,
     scopes: Scopes,
     on_scope: OnScope<'a>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> LayoutReader<'a> {
     fn new(
         layout: &Layout,
         inline: &'a [Field],
         payload: &'a [u8],
-        ahead: BTreeMap<String, Found>,
+        ahead: BTreeMap<String, FieldResult>,
         on_scope: OnScope<'a>,
     ) -> Result<Self, Error> {
         let start = usize::from(layout.port);
         let mut scopes = Scopes { scopes: vec![BTreeMap::new()], inline: BTreeMap::new(), ahead };
         if layout.port {
-            let port = payload.first().ok_or(Error::payload(0, "the first byte is the port"))?;
-            scopes.set("port", Ok(Some(Reading::Number(Rational::from(i64::from(*port))))));
+            let port = payload.first().ok_or(Error::payload(0, "missing port byte"))?;
+            scopes.set("port", Ok(Some(RawValue::Number(Rational::from(i64::from(*port))))));
         }
         let window = (start, payload.len());
         let (order, at) = (layout.order, start.saturating_mul(8));
@@ -145,7 +96,7 @@ impl<'a> Reader<'a> {
             window,
             at,
             index: None,
-            ran_out: false,
+            overran: false,
             from_end: false,
             scopes,
             on_scope,
@@ -153,28 +104,29 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl Reader<'_> {
-    /// Reads a whole layout. If it ends in a list that goes to the payload's end, a last entry that breaks off is left out: the
-    /// entries before it are whole, and nothing behind it can change what they mean.
-    fn layout(&mut self, items: &[Item], work: &mut Work<'_>) -> Result<Option<Error>, Error> {
-        let Some((list @ Item::Repeat { count: None, shared: false, .. }, head)) = items.split_last() else {
+impl LayoutReader<'_> {
+    /// Reads a whole layout. If the layout ends in a list that extends to the end of the payload, a truncated last
+    /// entry is dropped and its error is returned as `Some`. The preceding entries are complete, and no later data can
+    /// change their meaning.
+    fn layout(&mut self, items: &[LayoutItem], work: &mut Work<'_>) -> Result<Option<Error>, Error> {
+        let Some((list @ LayoutItem::Repeat { count: None, shared: false, .. }, head)) = items.split_last() else {
             return self.items(items, work).map(|_| None);
         };
         if self.items(head, work)? == Flow::Stop {
             return Ok(None);
         }
         match self.items(std::slice::from_ref(list), work) {
-            Err(cut) if self.ran_out && self.window == self.whole && !self.from_end => {
+            Err(truncation) if self.overran && self.window == self.whole && !self.from_end => {
                 self.scopes.scopes.truncate(1);
-                Ok(Some(cut))
+                Ok(Some(truncation))
             }
             read => read.map(|_| None),
         }
     }
 
-    /// Fields that stand in rules. Those at places that do not depend on other fields are read once, before the layout; the
-    /// others anew at the end of each scope, from what it has read.
-    fn fields_of_rules(&mut self, fixed: bool, work: &mut Work<'_>) -> Result<(), Error> {
+    /// Reads the inline fields of rules. Fields with a fixed offset and size are read once, before the layout. The
+    /// others depend on layout fields and are read again at the end of each scope.
+    fn inline_fields(&mut self, fixed: bool, work: &mut Work<'_>) -> Result<(), Error> {
         let (window, at, inline) = (self.window, self.at, self.inline);
         self.window = self.whole;
         for field in inline.iter().filter(|field| field.is_fixed() == fixed) {
@@ -186,25 +138,25 @@ impl Reader<'_> {
     }
 
     fn end_scope(&mut self, work: &mut Work<'_>) -> Result<(), Error> {
-        self.fields_of_rules(false, work)?;
+        self.inline_fields(false, work)?;
         (self.on_scope)(&self.scopes, work)
     }
 
-    fn items(&mut self, items: &[Item], work: &mut Work<'_>) -> Result<Flow, Error> {
+    fn items(&mut self, items: &[LayoutItem], work: &mut Work<'_>) -> Result<Flow, Error> {
         for item in items {
             work.step()?;
             let flow = match item {
-                Item::Field(field) => self.field(field, work).map(|()| Flow::On)?,
-                Item::Compute { name, expression } => {
-                    let value = of_one_value(self.number(expression, work))?;
-                    self.scopes.set(name, value.map(|number| number.map(Reading::Number)));
-                    Flow::On
+                LayoutItem::Field(field) => self.field(field, work).map(|()| Flow::Continue)?,
+                LayoutItem::Compute { name, expression } => {
+                    let value = isolate_value_error(self.number(expression, work))?;
+                    self.scopes.set(name, value.map(|number| number.map(RawValue::Number)));
+                    Flow::Continue
                 }
-                Item::When { condition, then, otherwise } => {
-                    let holds = self.number(condition, work)?.is_some_and(|number| !number.is_zero());
-                    self.items(if holds { then } else { otherwise }, work)?
+                LayoutItem::When { condition, then, otherwise } => {
+                    let is_true = self.number(condition, work)?.is_some_and(|number| !number.is_zero());
+                    self.items(if is_true { then } else { otherwise }, work)?
                 }
-                Item::Switch { on, cases, otherwise } => {
+                LayoutItem::Switch { on, cases, otherwise } => {
                     let mut numbers = Vec::with_capacity(on.len());
                     for expression in on {
                         numbers.push(self.number(expression, work)?.unwrap_or_else(Rational::zero).floor());
@@ -217,17 +169,17 @@ impl Reader<'_> {
                         (Some(case), _) => self.items(&case.items, work)?,
                         (None, Otherwise::Items(items)) => self.items(items, work)?,
                         (None, Otherwise::Stop) => Flow::Stop,
-                        (None, Otherwise::Refuse) => return Err(self.error("no case of a switch fits")),
+                        (None, Otherwise::Reject) => return Err(self.error("no switch case matches")),
                     }
                 }
-                Item::Repeat { count, items, shared } => self.repeat(count.as_ref(), items, *shared, work)?,
-                Item::Window { bytes, items } => {
+                LayoutItem::Repeat { count, items, shared } => self.repeat(count.as_ref(), items, *shared, work)?,
+                LayoutItem::Window { bytes, items } => {
                     let bytes = self.whole(bytes, work)?;
                     let start = self.at.div_ceil(8);
                     let end = start.saturating_add(bytes);
                     if end > self.window.1 {
-                        self.ran_out = true;
-                        return Err(self.error("a window is longer than the payload"));
+                        self.overran = true;
+                        return Err(self.error("window extends past the end of the payload"));
                     }
                     let outer = std::mem::replace(&mut self.window, (start, end));
                     self.at = start.saturating_mul(8);
@@ -241,27 +193,27 @@ impl Reader<'_> {
                 return Ok(Flow::Stop);
             }
         }
-        Ok(Flow::On)
+        Ok(Flow::Continue)
     }
 
     fn repeat(
         &mut self,
         count: Option<&Expression>,
-        items: &[Item],
+        items: &[LayoutItem],
         shared: bool,
         work: &mut Work<'_>,
     ) -> Result<Flow, Error> {
         let count = count.map(|count| self.whole(count, work)).transpose()?;
         let outer = self.index;
-        let flow = self.passes(count, items, shared, work);
+        let flow = self.iterate(count, items, shared, work);
         self.index = outer;
         flow
     }
 
-    fn passes(
+    fn iterate(
         &mut self,
         count: Option<usize>,
-        items: &[Item],
+        items: &[LayoutItem],
         shared: bool,
         work: &mut Work<'_>,
     ) -> Result<Flow, Error> {
@@ -272,7 +224,7 @@ impl Reader<'_> {
                 None => self.at.saturating_add(8) <= self.window.1.saturating_mul(8),
             };
             if !more {
-                return Ok(Flow::On);
+                return Ok(Flow::Continue);
             }
             work.step()?;
             self.index = Some(done);
@@ -286,10 +238,10 @@ impl Reader<'_> {
                 self.scopes.scopes.pop();
             }
             if flow == Flow::Stop {
-                return Ok(Flow::On);
+                return Ok(Flow::Continue);
             }
             if count.is_none() && self.at <= before {
-                return Err(self.error("a repetition reads nothing"));
+                return Err(self.error("repetition does not consume any input"));
             }
             done = done.saturating_add(1);
         }
@@ -297,7 +249,7 @@ impl Reader<'_> {
 
     fn field(&mut self, field: &Field, work: &mut Work<'_>) -> Result<(), Error> {
         if let Some(offset) = &field.offset {
-            match of_one_value(self.place(offset, field.bit, work))? {
+            match isolate_value_error(self.bit_position(offset, field.bit, work))? {
                 Ok(at) => self.at = at,
                 Err(error) if !field.optional => return Err(error),
                 Err(_) => {
@@ -310,14 +262,14 @@ impl Reader<'_> {
         }
         let end_of_window = self.window.1.saturating_mul(8);
         let size = match &field.size {
-            Size::Bits(bits) => *bits,
-            Size::Bytes(bytes) => self.whole(bytes, work)?.saturating_mul(8),
-            Size::Rest => end_of_window.saturating_sub(self.at),
+            FieldSize::Bits(bits) => *bits,
+            FieldSize::Bytes(bytes) => self.whole(bytes, work)?.saturating_mul(8),
+            FieldSize::Rest => end_of_window.saturating_sub(self.at),
         };
         let end = self.at.saturating_add(size);
         if end > end_of_window {
             if !field.optional {
-                self.ran_out = true;
+                self.overran = true;
                 return Err(self.error("the payload is shorter than its layout"));
             }
             self.at = end_of_window;
@@ -329,32 +281,33 @@ impl Reader<'_> {
         if let Some(name) = &field.name {
             work.number(u64::try_from(size).unwrap_or(u64::MAX).min(4_096))?;
             work.spend(prices::SCAN_BYTE, size / 8)?;
-            let found = of_one_value(self.reading(field, size, work))?;
-            self.scopes.set(name, found);
+            let result = isolate_value_error(self.raw_value(field, size, work))?;
+            self.scopes.set(name, result);
         }
         self.at = end;
         Ok(())
     }
 
-    fn reading(&self, field: &Field, size: usize, work: &mut Work<'_>) -> Found {
+    fn raw_value(&self, field: &Field, size: usize, work: &mut Work<'_>) -> FieldResult {
         let raw = self.raw(field, size)?;
         let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_one_of(&field.absent, work))?;
         Ok(match raw.filter(|_| !is_absent) {
-            // Digits of ASCII are a number as soon as something is done to them.
-            Some(text @ Reading::Text(_)) if field.scale.is_some() || field.add.is_some() => {
+            // A string of ASCII digits is parsed as a number if the field has `scale` or `add`.
+            Some(text @ RawValue::Text(_)) if field.scale.is_some() || field.add.is_some() => {
                 work.number(text.bits())?;
                 let number = text.number();
-                let number = number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: text.shown() })?;
-                Some(Reading::Number(scaled(field, number)?))
+                let number =
+                    number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: text.describe() })?;
+                Some(RawValue::Number(scaled(field, number)?))
             }
-            Some(Reading::Number(number)) => Some(Reading::Number(scaled(field, number)?)),
+            Some(RawValue::Number(number)) => Some(RawValue::Number(scaled(field, number)?)),
             other => other,
         })
     }
 
-    /// Bits from the payload's beginning of an offset in the window.
-    fn place(&mut self, offset: &Expression, bit: usize, work: &mut Work<'_>) -> Result<usize, Error> {
-        let offset = self.number(offset, work)?.ok_or(Error::payload(self.at / 8, "an offset has no value"))?;
+    /// Resolves an offset within the window to a bit position in the payload.
+    fn bit_position(&mut self, offset: &Expression, bit: usize, work: &mut Work<'_>) -> Result<usize, Error> {
+        let offset = self.number(offset, work)?.ok_or(Error::payload(self.at / 8, "offset expression has no value"))?;
         let from_end = offset.is_negative();
         self.from_end |= from_end;
         let distance = usize::try_from(if from_end { -offset.floor() } else { offset.floor() }).ok();
@@ -362,16 +315,16 @@ impl Reader<'_> {
             if from_end { self.window.1.checked_sub(distance) } else { self.window.0.checked_add(distance) }
         });
         let byte =
-            byte.filter(|byte| *byte >= self.window.0).ok_or(Error::payload(0, "an offset outside the payload"))?;
+            byte.filter(|byte| *byte >= self.window.0).ok_or(Error::payload(0, "offset is outside the payload"))?;
         Ok(byte.saturating_mul(8).saturating_add(bit))
     }
 
-    /// Before scale; none for floats that are no numbers.
-    fn raw(&self, field: &Field, size: usize) -> Result<Option<Reading>, Error> {
-        if matches!(field.kind, Kind::Text | Kind::Hex | Kind::Bytes) {
+    /// Reads a field's value before scaling. Returns `None` for NaN, infinities and all-ones BCD.
+    fn raw(&self, field: &Field, size: usize) -> Result<Option<RawValue>, Error> {
+        if matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes) {
             return self.byte_string(field, size).map(Some);
         }
-        // Where an expression says how long it is, only now.
+        // A size that comes from an expression can only be checked at run time.
         if u64::try_from(size).is_ok_and(|size| size > FIELD_BITS_MAX) {
             return Err(Error::LimitExceeded { what: "bits of a number", limit: FIELD_BITS_MAX });
         }
@@ -385,66 +338,66 @@ impl Reader<'_> {
         }
         let low = |number: &BigInt| u64::try_from(number).unwrap_or_default();
         let number = match field.kind {
-            Kind::Bool => return Ok(Some(Reading::Bool(number != BigInt::ZERO))),
-            Kind::Signed => signed(number, width),
-            Kind::SignMagnitude => {
+            FieldKind::Bool => return Ok(Some(RawValue::Bool(number != BigInt::ZERO))),
+            FieldKind::Signed => signed(number, width),
+            FieldKind::SignMagnitude => {
                 let sign = BigInt::from(1) << width.saturating_sub(1);
                 if number >= sign { -(number - sign) } else { number }
             }
-            // Digits of F alone: meters say so that they have none.
-            Kind::Decimal { .. } if width > 0 && number == (BigInt::from(1) << width) - 1u32 => return Ok(None),
-            Kind::Decimal { signed } => {
+            // Meters report a missing value by setting every digit to 0xF.
+            FieldKind::Decimal { .. } if width > 0 && number == (BigInt::from(1) << width) - 1u32 => return Ok(None),
+            FieldKind::Decimal { signed } => {
                 let (negative, digits) = bits::decimal_sign(number, width, signed);
                 let parsed = BigInt::parse_bytes(digits.to_str_radix(16).as_bytes(), 10);
-                let parsed = parsed.ok_or_else(|| self.error("a decimal has a digit above nine"))?;
+                let parsed = parsed.ok_or_else(|| self.error("invalid BCD digit"))?;
                 if negative { -parsed } else { parsed }
             }
-            Kind::Float => {
+            FieldKind::Float => {
                 let decimal = match size {
                     16 => float16(u16::try_from(low(&number)).unwrap_or_default())?,
                     32 => float32(u32::try_from(low(&number)).unwrap_or_default())?,
                     64 => float64(low(&number))?,
-                    _ => return Err(self.error("a float has 16, 32 or 64 bits")),
+                    _ => return Err(self.error("float size must be 16, 32 or 64 bits")),
                 };
-                return Ok(decimal.map(|number| Reading::Number(number.to_rational())));
+                return Ok(decimal.map(|number| RawValue::Number(number.to_rational())));
             }
             _ => number,
         };
-        Ok(Some(Reading::Number(Rational::from(number))))
+        Ok(Some(RawValue::Number(Rational::from(number))))
     }
 
-    fn byte_string(&self, field: &Field, size: usize) -> Result<Reading, Error> {
+    fn byte_string(&self, field: &Field, size: usize) -> Result<RawValue, Error> {
         if !self.at.is_multiple_of(8) {
-            return Err(self.error("text and bytes begin at a whole byte"));
+            return Err(self.error("text and bytes fields must be byte-aligned"));
         }
         let start = self.at / 8;
         let bytes = self.payload.get(start..start.saturating_add(size / 8)).unwrap_or_default();
-        // Whose registers have their bytes swapped has those of texts swapped, too.
+        // Devices that swap the bytes of each register also swap them in strings.
         let swapped = (field.endian == Endian::SwappedBytes).then(|| field.endian.ordered(bytes.to_vec()));
         let bytes = swapped.as_deref().unwrap_or(bytes);
         Ok(match field.kind {
-            Kind::Text => {
+            FieldKind::Text => {
                 let text = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-                let text = std::str::from_utf8(text).map_err(|_| self.error("text is not UTF-8"))?;
-                Reading::Text(text.to_owned())
+                let text = std::str::from_utf8(text).map_err(|_| self.error("string is not valid UTF-8"))?;
+                RawValue::Text(text.to_owned())
             }
-            Kind::Hex => Reading::Text(alloy_primitives::hex::encode(bytes)),
-            _ => Reading::Bytes(bytes.to_vec()),
+            FieldKind::Hex => RawValue::Text(alloy_primitives::hex::encode(bytes)),
+            _ => RawValue::Bytes(bytes.to_vec()),
         })
     }
 
-    /// The value of an expression over what was read, and over the place of the cursor.
+    /// Evaluates an expression over the fields read so far and the cursor variables.
     fn number(&self, expression: &Expression, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
         let count = |bytes: usize| Some(Rational::from(i64::try_from(bytes).unwrap_or(i64::MAX)));
         work.spend(prices::PARSE_BYTE, expression.names().len())?;
         let mut values = Vec::with_capacity(expression.names().len());
         for name in expression.names() {
             values.push(match (self.scopes.find(name), name.as_str()) {
-                (Some(Ok(Some(reading))), _) => {
-                    if matches!(reading, Reading::Text(_)) {
-                        work.number(reading.bits())?;
+                (Some(Ok(Some(raw_value))), _) => {
+                    if matches!(raw_value, RawValue::Text(_)) {
+                        work.number(raw_value.bits())?;
                     }
-                    reading.number()
+                    raw_value.number()
                 }
                 (_, "payload.length") => count(self.payload.len()),
                 (_, "payload.position") => count((self.at / 8).saturating_sub(self.window.0)),
@@ -456,10 +409,12 @@ impl Reader<'_> {
         expression.evaluate(&values, work)
     }
 
-    /// A count of bytes or repetitions.
+    /// Evaluates an expression as a byte count or a repetition count.
     fn whole(&self, expression: &Expression, work: &mut Work<'_>) -> Result<usize, Error> {
         let number = self.number(expression, work)?.and_then(|number| usize::try_from(number.floor()).ok());
-        number.filter(|number| *number <= usize::from(u16::MAX)).ok_or_else(|| self.error("a count has no value"))
+        number
+            .filter(|number| *number <= usize::from(u16::MAX))
+            .ok_or_else(|| self.error("count is missing or out of range"))
     }
 
     fn error(&self, reason: &'static str) -> Error {
@@ -477,15 +432,10 @@ fn scaled(field: &Field, mut number: Rational) -> Result<Rational, Error> {
     Ok(number)
 }
 
-/// Fields that stand in rules have names that no layout can give.
-pub(crate) fn is_inline(name: &str) -> bool {
-    name.starts_with('@')
-}
-
-/// What is wrong with one value is kept with it; other errors are the payload's.
-fn of_one_value<T>(found: Result<T, Error>) -> Result<Result<T, Error>, Error> {
-    match found {
-        Err(error) if !error.is_of_one_value() => Err(error),
-        found => Ok(found),
+/// Separates errors that affect only one value (inner result) from errors that fail the whole payload (outer result).
+fn isolate_value_error<T>(result: Result<T, Error>) -> Result<Result<T, Error>, Error> {
+    match result {
+        Err(error) if !error.affects_one_value() => Err(error),
+        result => Ok(result),
     }
 }

@@ -1,61 +1,63 @@
-//! ISO 8601 as machines write it: the extended and the basic form, with a point or a comma, with a zone or without; dates by
-//! month, by week (`2026-W51-5`) and by day of the year (`2026-352`), also alone, for their midnight. Of an interval its end counts:
-//! a value of some time is known after it.
+//! Parses ISO 8601 timestamps.
+//!
+//! The extended and basic formats are supported, with a decimal point or comma and an optional UTC offset. Dates may be
+//! calendar dates, week dates (`2026-W51-5`) or ordinal dates (`2026-352`). A date without a time means midnight. An
+//! interval yields its end, because a value that covers a period is only known once the period is over.
 use super::{days_from_civil, fraction_ms, year_of, zone::Zone, zone_minutes};
 
-/// Why a text is no time.
+/// An error from parsing a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoTime {
-    /// Not in the form that is asked for.
-    Form,
-    /// It has no zone, and the mapping names none.
-    Zone,
+pub(crate) enum TimeParseError {
+    /// The string does not have the expected format.
+    Malformed,
+    /// The timestamp has no UTC offset and the mapping specifies no time zone.
+    MissingZone,
 }
 
-/// Unix milliseconds of a date and a time, rounded half to even. `zone` holds for times that have none of their own.
-pub(crate) fn parse(text: &str, zone: Option<&Zone>) -> Result<i64, NoTime> {
+/// Parses a timestamp into Unix milliseconds, rounded half to even. `zone` applies if the timestamp has no offset.
+pub(crate) fn parse(text: &str, zone: Option<&Zone>) -> Result<i64, TimeParseError> {
     let text = text.trim();
-    // What stands in brackets names the zone once more (RFC 9557): 2026-12-18T17:00:00+01:00[Europe/Berlin].
+    // Ignore a time zone suffix in brackets (RFC 9557), as in 2026-12-18T17:00:00+01:00[Europe/Berlin].
     let text = text.split_once('[').map_or(text, |(time, _)| time);
     match ["UTC", "GMT"].iter().find_map(|name| text.strip_suffix(name)) {
-        Some(time) => read(time.trim_end()).ok_or(NoTime::Form)?.in_zone(Some(&Zone::UTC)),
-        None => read(text).ok_or(NoTime::Form)?.in_zone(zone),
+        Some(time) => read(time.trim_end()).ok_or(TimeParseError::Malformed)?.in_zone(Some(&Zone::UTC)),
+        None => read(text).ok_or(TimeParseError::Malformed)?.in_zone(zone),
     }
 }
 
-/// A date and a time by a local clock.
-pub(super) struct Parts {
+/// A parsed local date and time.
+pub(super) struct LocalDateTime {
     pub(super) year: i64,
-    /// Seconds since 1970 by the local clock.
+    /// The local time, in seconds since 1970.
     pub(super) local: i64,
     pub(super) ms: i64,
-    /// Seconds east of Greenwich.
+    /// The UTC offset in seconds, positive east of Greenwich.
     pub(super) offset: Option<i64>,
 }
 
-impl Parts {
-    /// Unix milliseconds.
-    pub(super) fn in_zone(&self, zone: Option<&Zone>) -> Result<i64, NoTime> {
+impl LocalDateTime {
+    /// Converts to Unix milliseconds, using `zone` if the timestamp has no offset.
+    pub(super) fn in_zone(&self, zone: Option<&Zone>) -> Result<i64, TimeParseError> {
         let offset = match (self.offset, zone) {
             (Some(offset), _) => offset,
-            (None, Some(zone)) => zone.offset_at(self.year, self.local).ok_or(NoTime::Form)?,
-            (None, None) => return Err(NoTime::Zone),
+            (None, Some(zone)) => zone.offset_at(self.year, self.local).ok_or(TimeParseError::Malformed)?,
+            (None, None) => return Err(TimeParseError::MissingZone),
         };
         let seconds = self.local.checked_sub(offset).and_then(|seconds| seconds.checked_mul(1_000));
-        seconds.and_then(|ms| ms.checked_add(self.ms)).ok_or(NoTime::Form)
+        seconds.and_then(|ms| ms.checked_add(self.ms)).ok_or(TimeParseError::Malformed)
     }
 }
 
-fn read(text: &str) -> Option<Parts> {
+fn read(text: &str) -> Option<LocalDateTime> {
     let text = match text.split_once('/') {
-        // Both ends are whole times.
+        // Both ends of an interval must be complete timestamps.
         Some((start, end)) => read_one(start).and(Some(end))?,
         None => text,
     };
     read_one(text)
 }
 
-fn read_one(text: &str) -> Option<Parts> {
+fn read_one(text: &str) -> Option<LocalDateTime> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
     let days = days(date)?;
     let zone_at = time.find(['Z', 'z', '+', '-']).unwrap_or(time.len());
@@ -71,7 +73,7 @@ fn read_one(text: &str) -> Option<Parts> {
         _ => return None,
     };
     let local = local_seconds(days, number(hour)?, number(minute)?, number(second)?)?;
-    Some(Parts {
+    Some(LocalDateTime {
         year: year_of(local).or_else(|| number(date.get(..4)?))?,
         local,
         ms: fraction_ms(&fraction.replace(',', "."))?,
@@ -79,7 +81,7 @@ fn read_one(text: &str) -> Option<Parts> {
     })
 }
 
-/// Days since 1970 of a date.
+/// Parses a date into days since 1970.
 fn days(date: &str) -> Option<i64> {
     let (year, rest) = date.split_at_checked(4)?;
     let year = number(year)?;
@@ -101,7 +103,8 @@ fn days(date: &str) -> Option<i64> {
     }
 }
 
-/// A day of a week, Monday being the first. The first week is that of 4 January, and a week belongs to the year of its Thursday.
+/// Converts a week date to days since 1970. Monday is day 1, week 1 contains January 4, and a week belongs to the year
+/// of its Thursday.
 fn day_of_week(year: i64, week: i64, day: i64) -> Option<i64> {
     let fourth = days_from_civil(year, 1, 4)?;
     // 1970-01-01 was a Thursday.
@@ -111,13 +114,13 @@ fn day_of_week(year: i64, week: i64, day: i64) -> Option<i64> {
     (1..=7).contains(&day).then_some(monday.checked_add(day)?.checked_sub(1)?)
 }
 
-/// The day, if it is one of the year.
+/// Returns `day` if it falls within `year`.
 fn in_year(year: i64, day: i64) -> Option<i64> {
     let year = days_from_civil(year, 1, 1)?..=days_from_civil(year, 12, 31)?;
     year.contains(&day).then_some(day)
 }
 
-/// Seconds of `Z`, `+hh:mm`, `+hhmm` or `+hh`.
+/// Parses `Z`, `+hh:mm`, `+hhmm` or `+hh` into seconds.
 pub(super) fn offset(zone: &str) -> Option<i64> {
     let zone = match zone.len() {
         3 => format!("{zone}:00"),
@@ -127,9 +130,9 @@ pub(super) fn offset(zone: &str) -> Option<i64> {
     zone_minutes(&zone)?.checked_mul(60)
 }
 
-/// Seconds since 1970 by a clock; none for a time that no clock shows.
+/// Combines a day and a time of day into local seconds since 1970. Returns `None` if the time of day is invalid.
 pub(super) fn local_seconds(days: i64, hour: i64, minute: i64, second: i64) -> Option<i64> {
-    // The end of a day is the beginning of the next (ISO 8601-1:2019/Amd 1).
+    // 24:00:00 is the start of the next day (ISO 8601-1:2019/Amd 1).
     if hour > 23 && (hour, minute, second) != (24, 0, 0) || minute > 59 || second > 60 {
         return None;
     }
@@ -137,7 +140,7 @@ pub(super) fn local_seconds(days: i64, hour: i64, minute: i64, second: i64) -> O
     days.checked_mul(86_400)?.checked_add(of_day)
 }
 
-/// Digits alone.
+/// Parses a string that consists only of digits.
 fn number(text: &str) -> Option<i64> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
@@ -147,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_a_time_is_the_same_time() {
+    fn parses_all_formats_to_same_instant() {
         let berlin = Zone::parse("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let expected = 1_796_128_200_000;
         for text in [
@@ -172,7 +175,7 @@ mod tests {
             assert_eq!(parse(text, Some(&berlin)), Ok(expected), "{text}");
         }
         assert_eq!(parse("2026-12-01", Some(&berlin)), parse("2026-12-01T00:00:00+01:00", None));
-        // The last week of 2026 reaches into the next year, and its first day is one of the last year.
+        // The last week of 2026 extends into 2027, and the first week starts in 2025.
         for (week, day) in [("2026-W53-5", "2027-01-01"), ("2026-W01-1", "2025-12-29"), ("2024-366", "2024-12-31")] {
             assert_eq!(parse(week, Some(&berlin)), parse(day, Some(&berlin)), "{week}");
         }
@@ -181,9 +184,9 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_zone_needs_one_and_other_text_is_no_time() {
-        assert_eq!(parse("2026-12-01T12:30:00", None), Err(NoTime::Zone));
-        assert_eq!(parse("2026-12-01", None), Err(NoTime::Zone));
+    fn rejects_missing_zone_and_invalid_formats() {
+        assert_eq!(parse("2026-12-01T12:30:00", None), Err(TimeParseError::MissingZone));
+        assert_eq!(parse("2026-12-01", None), Err(TimeParseError::MissingZone));
         for text in [
             "",
             "2026",
@@ -204,7 +207,7 @@ mod tests {
             "２026-12-01T12:30:00Z",
             "now",
         ] {
-            assert_eq!(parse(text, Some(&Zone::UTC)), Err(NoTime::Form), "{text}");
+            assert_eq!(parse(text, Some(&Zone::UTC)), Err(TimeParseError::Malformed), "{text}");
         }
     }
 }

@@ -1,16 +1,16 @@
-//! Dates: timestamps, zones, and days of the Gregorian calendar.
+//! Timestamps, time zones and Gregorian calendar arithmetic.
 pub(crate) mod iso8601;
 pub(crate) mod pattern;
 pub(crate) mod zone;
 
 use crate::number::{Decimal, Rational, Rounding};
 
-/// Days since 1970-01-01 of a date, or none if there is no such day.
+/// Returns the number of days from 1970-01-01 to a date, or `None` if the date is invalid.
 pub(crate) fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
     if !(0..=9_999).contains(&year) || !(1..=12).contains(&month) || day < 1 || day > days_of(year, month) {
         return None;
     }
-    // Years that begin in March end with the leap day.
+    // Start the year in March, so that the leap day is its last day.
     let year = if month <= 2 { year.checked_sub(1)? } else { year };
     let era = year.div_euclid(400);
     let year_of_era = year.rem_euclid(400);
@@ -30,7 +30,8 @@ fn days_of(year: i64, month: i64) -> i64 {
     }
 }
 
-/// Unix milliseconds of an RFC 3339 timestamp, rounded half to even. A leap second counts as the second after it.
+/// Parses an RFC 3339 timestamp into Unix milliseconds, rounded half to even. A leap second maps to the following
+/// second.
 pub(crate) fn parse_rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let field = |from: usize, to: usize| -> Option<i64> {
@@ -66,7 +67,7 @@ fn fraction_ms(text: &str) -> Option<i64> {
     i64::try_from(number.to_scaled(-3, Rounding::HalfEven).ok()?).ok()
 }
 
-/// Minutes east of Greenwich of `Z` or `+hh:mm`.
+/// Parses `Z` or `+hh:mm` into a UTC offset in minutes.
 pub(crate) fn zone_minutes(zone: &str) -> Option<i64> {
     if matches!(zone, "Z" | "z") {
         return Some(0);
@@ -84,7 +85,7 @@ pub(crate) fn zone_minutes(zone: &str) -> Option<i64> {
     sign.checked_mul(number(hours, 23)?.checked_mul(60)?.checked_add(number(minutes, 59)?)?)
 }
 
-/// A timestamp of unix milliseconds, in UTC.
+/// Formats Unix milliseconds as an RFC 3339 timestamp in UTC.
 pub(crate) fn write_rfc3339(time_ms: u64) -> String {
     let (seconds, millis) = (time_ms / 1_000, time_ms % 1_000);
     let (days, rest) = (seconds / 86_400, seconds % 86_400);
@@ -93,13 +94,13 @@ pub(crate) fn write_rfc3339(time_ms: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
 }
 
-/// The year of a time in seconds since 1970; none before that.
+/// Returns the year of a time in seconds since 1970, or `None` if the time is negative.
 pub(crate) fn year_of(seconds: i64) -> Option<i64> {
     let (year, ..) = civil_from_days(u64::try_from(seconds).ok()? / 86_400);
     i64::try_from(year).ok()
 }
 
-/// The date of a day after 1970: the inverse of [`days_from_civil`].
+/// Converts days since 1970 to a date. This is the inverse of [`days_from_civil`].
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
     let shifted = days.saturating_add(719_468);
     let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
@@ -120,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timestamps_are_read_and_written() {
+    fn parses_and_formats_timestamps() {
         for (text, expected) in [
             ("1970-01-01T00:00:00Z", 0),
             ("2005-04-03T20:33:31.116000-06:00", 1_112_582_011_116),
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_timestamp_is_refused() {
+    fn rejects_invalid_timestamps() {
         for text in [
             "",
             "2020-01-01",

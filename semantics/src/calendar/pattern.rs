@@ -1,37 +1,38 @@
-//! Times in any other form than that of ISO 8601, by a pattern with the letters of POSIX `strptime`.
+//! Parses timestamps in custom formats, using the conversion specifiers of POSIX `strptime`.
 //!
 //! ```text
-//!  %Y %y  year, of four digits or two (2000 to 2099)     %H %I %p  hour of 24, of 12, AM or PM
-//!  %m %b  month, as a number or in English               %M %S %f  minute, second, fraction of a second
-//!  %d %j  day of the month, of the year                  %z        Z, +hh:mm, +hhmm
+//!  %Y %y  four-digit or two-digit year (2000 to 2099)    %H %I %p  24-hour clock, 12-hour clock, AM or PM
+//!  %m %b  month number or English month name             %M %S %f  minute, second, fraction of a second
+//!  %d %j  day of the month, day of the year              %z        Z, +hh:mm, +hhmm
 //!  %F %T  %Y-%m-%d, %H:%M:%S
-//!  %a %Z  a weekday, which says nothing here; the name of a zone, of which UTC and GMT count
+//!  %a %Z  weekday (ignored), zone name (ignored unless it is UTC or GMT)
 //! ```
 //!
-//! Any other character stands for itself, and a space for any number of them, none too. Seconds at the end may have a fraction.
+//! A space matches zero or more spaces, and any other character matches itself. A trailing `%S` also accepts a
+//! fraction.
 use super::{
     days_from_civil, fraction_ms,
-    iso8601::{NoTime, Parts, local_seconds, offset},
+    iso8601::{LocalDateTime, TimeParseError, local_seconds, offset},
     zone::Zone,
 };
 
-/// Bytes of a pattern, and of a time that it reads.
+/// The maximum length of a pattern or a timestamp, in bytes.
 const BYTES_MAX: usize = 64;
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
-/// How a device writes its times.
+/// A compiled timestamp format.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pattern(Vec<Item>);
+pub(crate) struct TimePattern(Vec<TimeToken>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Item {
-    Is(char),
+enum TimeToken {
+    Literal(char),
     Field(char),
 }
 
-/// What the fields of a time say.
+/// The components parsed from a timestamp.
 #[derive(Default)]
-struct Fields {
+struct TimeComponents {
     year: Option<i64>,
     month: Option<i64>,
     day: Option<i64>,
@@ -44,30 +45,31 @@ struct Fields {
     offset: Option<i64>,
 }
 
-impl Pattern {
-    /// Reads a pattern. None if it has unknown fields, or no date.
+impl TimePattern {
+    /// Compiles a pattern. Returns `None` if it has an unknown specifier, lacks a complete date, or is too long.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let text = text.replace("%F", "%Y-%m-%d").replace("%T", "%H:%M:%S").replace("%B", "%b").replace("%e", " %d");
         let mut items = Vec::new();
-        let mut letters = text.chars();
-        while let Some(letter) = letters.next() {
-            items.push(match letter {
-                '%' => Item::Field(letters.next().filter(|field| "YymbdjHIpMSfzaZ".contains(*field))?),
-                letter => Item::Is(letter),
+        let mut chars = text.chars();
+        while let Some(c) = chars.next() {
+            items.push(match c {
+                '%' => TimeToken::Field(chars.next().filter(|field| "YymbdjHIpMSfzaZ".contains(*field))?),
+                c => TimeToken::Literal(c),
             });
         }
-        let has = |fields: &str| items.iter().any(|item| matches!(item, Item::Field(field) if fields.contains(*field)));
+        let has =
+            |fields: &str| items.iter().any(|item| matches!(item, TimeToken::Field(field) if fields.contains(*field)));
         (text.len() <= BYTES_MAX && has("Yy") && (has("mb") && has("d") || has("j"))).then_some(Self(items))
     }
 
-    /// Unix milliseconds. `zone` holds for times that have none of their own.
-    pub(crate) fn read(&self, text: &str, zone: Option<&Zone>) -> Result<i64, NoTime> {
-        self.parts(text.trim()).ok_or(NoTime::Form)?.in_zone(zone)
+    /// Parses a timestamp into Unix milliseconds. `zone` applies if the timestamp has no offset.
+    pub(crate) fn read(&self, text: &str, zone: Option<&Zone>) -> Result<i64, TimeParseError> {
+        self.parts(text.trim()).ok_or(TimeParseError::Malformed)?.in_zone(zone)
     }
 
-    fn parts(&self, text: &str) -> Option<Parts> {
+    fn parts(&self, text: &str) -> Option<LocalDateTime> {
         let text = Some(text).filter(|text| text.len() <= BYTES_MAX)?;
-        let mut fields = Fields::default();
+        let mut fields = TimeComponents::default();
         fields.read(&self.0, text)?;
         let hour = match fields.is_afternoon {
             None => fields.hour,
@@ -84,12 +86,12 @@ impl Pattern {
             None => days_from_civil(year, fields.month?, fields.day?)?,
         };
         let local = local_seconds(days, hour, fields.minute, fields.second)?;
-        Some(Parts { year, local, ms: fields.ms, offset: fields.offset })
+        Some(LocalDateTime { year, local, ms: fields.ms, offset: fields.offset })
     }
 }
 
-impl Item {
-    /// Digits of a field that has always as many.
+impl TimeToken {
+    /// Returns the width of a fixed-width numeric field.
     fn digits(&self) -> Option<usize> {
         match self {
             Self::Field('Y') => Some(4),
@@ -100,46 +102,46 @@ impl Item {
     }
 }
 
-impl Fields {
-    /// Reads a text of these items.
-    fn read(&mut self, items: &[Item], text: &str) -> Option<()> {
+impl TimeComponents {
+    /// Matches `text` against `items` and stores the parsed components.
+    fn read(&mut self, items: &[TimeToken], text: &str) -> Option<()> {
         let Some((item, others)) = items.split_first() else { return text.is_empty().then_some(()) };
-        // Numbers lose zeros in front: with %d%m%y 60126 is 06 01 26.
-        let run: Vec<_> = items.iter().map_while(Item::digits).collect();
+        // A timestamp that was sent as a number loses its leading zeros. With %d%m%y, 60126 means 06 01 26.
+        let run: Vec<_> = items.iter().map_while(TimeToken::digits).collect();
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let missing = run.iter().sum::<usize>().saturating_sub(digits);
         if run.len() > 1 && digits > 0 && missing > 0 {
             return self.read(items, &format!("{}{text}", "0".repeat(missing)));
         }
         let rest = match item {
-            Item::Is(' ') => text.trim_start(),
-            Item::Is(letter) => text.strip_prefix(*letter)?,
-            Item::Field(field) => self.take(*field, text)?,
+            TimeToken::Literal(' ') => text.trim_start(),
+            TimeToken::Literal(c) => text.strip_prefix(*c)?,
+            TimeToken::Field(field) => self.take(*field, text)?,
         };
-        if *item == Item::Field('S') && others.is_empty() && rest.starts_with(['.', ',']) {
+        if *item == TimeToken::Field('S') && others.is_empty() && rest.starts_with(['.', ',']) {
             self.ms = fraction_ms(&rest.replace(',', "."))?;
             return Some(());
         }
         self.read(others, rest)
     }
 
-    /// Reads a field, and gives back what follows it.
+    /// Parses one field and returns the remaining input.
     fn take<'t>(&mut self, field: char, text: &'t str) -> Option<&'t str> {
-        let run = |is_part: fn(&char) -> bool, most: usize| {
-            let length = text.chars().take(most).take_while(is_part).count();
-            // Digits and letters of ASCII: as many bytes as characters.
+        let run = |is_part: fn(&char) -> bool, max_len: usize| {
+            let length = text.chars().take(max_len).take_while(is_part).count();
+            // Only ASCII characters match, so the character count equals the byte count.
             text.split_at_checked(length).filter(|(found, _)| !found.is_empty())
         };
-        let digits = |most: usize| {
-            let (found, rest) = run(char::is_ascii_digit, most)?;
+        let digits = |max_len: usize| {
+            let (found, rest) = run(char::is_ascii_digit, max_len)?;
             Some((found.parse::<i64>().ok()?, rest))
         };
-        let letters = || run(char::is_ascii_alphabetic, BYTES_MAX);
+        let take_word = || run(char::is_ascii_alphabetic, BYTES_MAX);
         let (found, rest) = match field {
             'Y' => digits(4)?,
             'j' => digits(3)?,
             'b' => {
-                let (name, rest) = letters()?;
+                let (name, rest) = take_word()?;
                 let short = name.get(..3)?.to_ascii_lowercase();
                 let month = MONTHS.iter().position(|month| *month == short)?;
                 (i64::try_from(month).ok()?.checked_add(1)?, rest)
@@ -148,16 +150,16 @@ impl Fields {
                 let (fraction, rest) = run(char::is_ascii_digit, BYTES_MAX)?;
                 (fraction_ms(&format!(".{}", fraction.get(..9).unwrap_or(fraction)))?, rest)
             }
-            'a' => (0, letters()?.1),
+            'a' => (0, take_word()?.1),
             'Z' => {
-                let (name, rest) = letters()?;
+                let (name, rest) = take_word()?;
                 if ["UTC", "GMT", "Z"].contains(&name) {
                     self.offset = Some(0);
                 }
                 (0, rest)
             }
             'p' => {
-                let (name, rest) = letters()?;
+                let (name, rest) = take_word()?;
                 let is_afternoon = name.eq_ignore_ascii_case("pm");
                 (i64::from(is_afternoon), Some(rest).filter(|_| is_afternoon || name.eq_ignore_ascii_case("am"))?)
             }
@@ -191,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_devices_write_them() {
+    fn parses_common_device_formats() {
         let berlin = Zone::parse("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         // 2026-12-08T16:05:09Z
         let expected = 1_796_745_909_000;
@@ -211,31 +213,31 @@ mod tests {
             ("%FT%T", "2026-12-08T17:05:09"),
             ("%Y-%jT%T", "2026-342T17:05:09"),
         ] {
-            let found = Pattern::parse(pattern).unwrap().read(text, Some(&berlin));
+            let found = TimePattern::parse(pattern).unwrap().read(text, Some(&berlin));
             assert_eq!(found, Ok(expected), "{pattern}: {text}");
         }
-        let precise = Pattern::parse("%d-%b-%y %H:%M:%S.%f%z").unwrap();
+        let precise = TimePattern::parse("%d-%b-%y %H:%M:%S.%f%z").unwrap();
         assert_eq!(precise.read("08-DEC-26 16:05:09.2504Z", None), Ok(expected + 250));
-        let midnight = Pattern::parse("%Y%m%d %H%M%S").unwrap();
+        let midnight = TimePattern::parse("%Y%m%d %H%M%S").unwrap();
         assert_eq!(midnight.read("20261208 509", Some(&Zone::UTC)).map(|ms| ms / 1_000 % 86_400), Ok(5 * 60 + 9));
-        let noon = Pattern::parse("%Y-%m-%d %I%p").unwrap();
+        let noon = TimePattern::parse("%Y-%m-%d %I%p").unwrap();
         let hours = |text| noon.read(text, Some(&Zone::UTC)).map(|ms| ms / 3_600_000 % 24);
         assert_eq!((hours("2026-12-08 12AM"), hours("2026-12-08 12pm")), (Ok(0), Ok(12)));
     }
 
     #[test]
-    fn other_texts_and_patterns_are_refused() {
-        let german = Pattern::parse("%d.%m.%Y %H:%M").unwrap();
-        assert_eq!(german.read("08.12.2026 17:05", None), Err(NoTime::Zone));
+    fn rejects_invalid_timestamps_and_patterns() {
+        let german = TimePattern::parse("%d.%m.%Y %H:%M").unwrap();
+        assert_eq!(german.read("08.12.2026 17:05", None), Err(TimeParseError::MissingZone));
         for text in
             ["", "08.12.2026", "31.02.2026 10:00", "08.12.2026 24:01", "08.12.2026 17:05:09", "08/12/2026 17:05", "é"]
         {
-            assert_eq!(german.read(text, Some(&Zone::UTC)), Err(NoTime::Form), "{text}");
+            assert_eq!(german.read(text, Some(&Zone::UTC)), Err(TimeParseError::Malformed), "{text}");
         }
         let long = format!("{}%Y%m%d", "x".repeat(BYTES_MAX - 6));
-        assert!(Pattern::parse(&long).is_some() && Pattern::parse(&format!("x{long}")).is_none());
+        assert!(TimePattern::parse(&long).is_some() && TimePattern::parse(&format!("x{long}")).is_none());
         for pattern in ["", "%H:%M", "%Y-%m", "%Y-%m-%d %", "%Y-%m-%d %q"] {
-            assert_eq!(Pattern::parse(pattern), None, "{pattern}");
+            assert_eq!(TimePattern::parse(pattern), None, "{pattern}");
         }
     }
 }

@@ -1,87 +1,90 @@
-//! Time zones by their rules: what a mapping names for local times.
+//! Rule-based time zones, which a mapping specifies for local timestamps.
 //!
 //! ```text
-//!  Z, UTC                            the same everywhere
-//!  +05:30                            a fixed offset, east of Greenwich
-//!  CET-1CEST,M3.5.0,M10.5.0/3        POSIX TZ (IEEE 1003.1, section 8.3): from the last Sunday of March, 02:00, to that of October, 03:00
+//!  Z, UTC                            Coordinated Universal Time
+//!  +05:30                            a fixed offset, positive east of Greenwich
+//!  CET-1CEST,M3.5.0,M10.5.0/3        POSIX TZ (IEEE 1003.1, section 8.3): daylight saving time from 02:00 on the
+//!                                    last Sunday of March to 03:00 on the last Sunday of October
 //! ```
 //!
-//! There is no database of zones: what it says changes several times a year, and every node must read the same time.
+//! The IANA time zone database is not used, because it changes several times a year and every node must compute the
+//! same time.
 use super::{days_from_civil, zone_minutes};
 
-/// A rule for the offset of local times.
+/// A time zone: a standard UTC offset and an optional daylight saving rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Zone {
-    /// Seconds east of Greenwich.
+    /// The standard UTC offset in seconds, positive east of Greenwich.
     standard: i64,
-    summer: Option<Summer>,
+    daylight: Option<DaylightSaving>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Summer {
-    /// Seconds east of Greenwich.
+struct DaylightSaving {
+    /// The UTC offset during daylight saving time, in seconds.
     offset: i64,
-    begins: Change,
-    ends: Change,
+    start: Transition,
+    end: Transition,
 }
 
-/// A weekday of a month, and the time on that day by the clock that is changed.
+/// A daylight saving transition: a weekday of a month, and the local time just before the change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Change {
+struct Transition {
     month: i64,
-    /// 1 to 5; 5 is the last.
+    /// The week of the month, from 1 to 5, where 5 means the last week.
     week: i64,
-    /// 0 is Sunday.
+    /// The day of the week, where 0 is Sunday.
     weekday: i64,
     seconds: i64,
 }
 
 impl Zone {
-    pub(crate) const UTC: Self = Self { standard: 0, summer: None };
+    pub(crate) const UTC: Self = Self { standard: 0, daylight: None };
 
-    /// Reads a zone.
+    /// Parses a time zone. Returns `None` if it is invalid.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         if text == "UTC" {
             return Some(Self::UTC);
         }
         if let Some(minutes) = zone_minutes(text) {
-            return Some(Self { standard: minutes.saturating_mul(60), summer: None });
+            return Some(Self { standard: minutes.saturating_mul(60), daylight: None });
         }
-        // In POSIX an hour west of Greenwich; who writes it means east.
-        if ["UTC+", "UTC-", "GMT+", "GMT-"].iter().any(|beginning| text.starts_with(beginning)) {
+        // Reject the ambiguous `UTC+1`: POSIX reads it as west of Greenwich, but most authors mean east.
+        if ["UTC+", "UTC-", "GMT+", "GMT-"].iter().any(|prefix| text.starts_with(prefix)) {
             return None;
         }
         let mut parts = text.split(',');
         let rest = name(parts.next()?)?;
         let end = rest.find(|c: char| c.is_ascii_alphabetic() || c == '<').unwrap_or(rest.len());
         let (offset, rest) = rest.split_at_checked(end)?;
-        // POSIX counts west of Greenwich.
+        // POSIX offsets are positive west of Greenwich.
         let standard = hours(offset)?.saturating_neg();
         if rest.is_empty() {
-            return parts.next().is_none().then_some(Self { standard, summer: None });
+            return parts.next().is_none().then_some(Self { standard, daylight: None });
         }
         let offset = match name(rest)? {
             "" => standard.saturating_add(3_600),
             offset => hours(offset)?.saturating_neg(),
         };
-        let summer = Summer { offset, begins: Change::parse(parts.next()?)?, ends: Change::parse(parts.next()?)? };
-        parts.next().is_none().then_some(Self { standard, summer: Some(summer) })
+        let daylight =
+            DaylightSaving { offset, start: Transition::parse(parts.next()?)?, end: Transition::parse(parts.next()?)? };
+        parts.next().is_none().then_some(Self { standard, daylight: Some(daylight) })
     }
 
-    /// Seconds east of Greenwich at a local time, given in seconds since 1970 by the local clock, and its year. Of a time that the
-    /// clock shows twice the first counts; one that it skips counts by the clock before the change.
+    /// Returns the UTC offset in seconds at `local`, a local time in seconds since 1970 that falls in `year`. An
+    /// ambiguous time resolves to its first occurrence. A skipped time uses the offset from before the transition.
     pub(crate) fn offset_at(&self, year: i64, local: i64) -> Option<i64> {
-        let Some(summer) = self.summer else { return Some(self.standard) };
-        let skipped = summer.offset.checked_sub(self.standard)?;
-        let begins = summer.begins.in_year(year)?.checked_add(skipped.max(0))?;
-        let ends = summer.ends.in_year(year)?;
-        let is_summer = if begins < ends { (begins..ends).contains(&local) } else { !(ends..begins).contains(&local) };
-        Some(if is_summer { summer.offset } else { self.standard })
+        let Some(daylight) = self.daylight else { return Some(self.standard) };
+        let skipped = daylight.offset.checked_sub(self.standard)?;
+        let start = daylight.start.in_year(year)?.checked_add(skipped.max(0))?;
+        let end = daylight.end.in_year(year)?;
+        let is_daylight = if start < end { (start..end).contains(&local) } else { !(end..start).contains(&local) };
+        Some(if is_daylight { daylight.offset } else { self.standard })
     }
 }
 
-impl Change {
-    /// `M3.5.0` or `M3.5.0/2:30`.
+impl Transition {
+    /// Parses a transition such as `M3.5.0` or `M3.5.0/2:30`.
     fn parse(text: &str) -> Option<Self> {
         let (day, time) = text.split_once('/').unwrap_or((text, "2"));
         let mut numbers = day.strip_prefix('M')?.split('.').map(|number| number.parse::<i64>().ok());
@@ -90,7 +93,7 @@ impl Change {
         (known && numbers.next().is_none()).then_some(Self { month, week, weekday, seconds: hours(time)? })
     }
 
-    /// Seconds since 1970 by the clock that is changed.
+    /// Returns the local time of the transition in `year`, in seconds since 1970.
     fn in_year(&self, year: i64) -> Option<i64> {
         let first = days_from_civil(year, self.month, 1)?;
         // 1970-01-01 was a Thursday.
@@ -103,7 +106,7 @@ impl Change {
     }
 }
 
-/// What follows the name of a zone: three letters or more, or anything in `<>`.
+/// Skips a zone abbreviation (three or more letters, or anything in `<>`) and returns the remaining input.
 fn name(text: &str) -> Option<&str> {
     if let Some(rest) = text.strip_prefix('<') {
         return rest.split_once('>').map(|(_, rest)| rest);
@@ -112,7 +115,7 @@ fn name(text: &str) -> Option<&str> {
     text.get(end..).filter(|_| end >= 3)
 }
 
-/// Seconds of `[+-]hh[:mm[:ss]]`, up to a week as RFC 9636 allows.
+/// Parses `[+-]hh[:mm[:ss]]` into seconds. RFC 9636 allows up to one week.
 fn hours(text: &str) -> Option<i64> {
     let (sign, text) = match text.strip_prefix('-') {
         Some(rest) => (-1i64, rest),
@@ -120,9 +123,9 @@ fn hours(text: &str) -> Option<i64> {
     };
     let mut total = 0i64;
     let mut parts = text.split(':');
-    for (unit, most) in [(3_600i64, 167i64), (60, 59), (1, 59)] {
+    for (unit, max) in [(3_600i64, 167i64), (60, 59), (1, 59)] {
         let Some(part) = parts.next() else { break };
-        let number = part.parse::<i64>().ok().filter(|number| part.len() <= 3 && (0..=most).contains(number))?;
+        let number = part.parse::<i64>().ok().filter(|number| part.len() <= 3 && (0..=max).contains(number))?;
         total = total.checked_add(number.checked_mul(unit)?)?;
     }
     if parts.next().is_some() { None } else { total.checked_mul(sign) }
@@ -132,7 +135,7 @@ fn hours(text: &str) -> Option<i64> {
 mod tests {
     use super::*;
 
-    /// Minutes east of Greenwich at a local time.
+    /// Returns the UTC offset in minutes at a local time in 2026.
     fn at(zone: &str, month: i64, day: i64, hour: i64, minute: i64) -> i64 {
         let local = days_from_civil(2026, month, day).unwrap() * 86_400 + hour * 3_600 + minute * 60;
         let zone = Zone::parse(zone).unwrap_or_else(|| panic!("{zone}"));
@@ -140,15 +143,15 @@ mod tests {
     }
 
     #[test]
-    fn summer_time_begins_and_ends_by_the_rule() {
+    fn follows_daylight_saving_rules() {
         let berlin = "CET-1CEST,M3.5.0,M10.5.0/3";
         for (month, day, hour, minute, expected) in [
             (1, 1, 0, 0, 60),
             (3, 29, 1, 59, 60),
-            // Skipped: by the clock before.
+            // A skipped time uses the offset from before the transition.
             (3, 29, 2, 30, 60),
             (3, 29, 3, 0, 120),
-            // Twice: the first.
+            // An ambiguous time resolves to its first occurrence.
             (10, 25, 2, 30, 120),
             (10, 25, 3, 0, 60),
             (12, 18, 17, 0, 60),
@@ -162,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn zones_without_summer_time_are_read_and_others_refused() {
+    fn parses_fixed_offsets_and_rejects_invalid_zones() {
         for (zone, expected) in
             [("UTC", 0), ("Z", 0), ("+05:30", 330), ("-03:00", -180), ("IST-5:30", 330), ("<+03>-3", 180), ("UTC0", 0)]
         {

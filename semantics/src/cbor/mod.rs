@@ -1,20 +1,20 @@
-//! CBOR, RFC 8949, read into the same values as JSON and written in one way.
+//! Decodes CBOR (RFC 8949) into the same value tree as JSON, and encodes it deterministically.
 //!
 //! ```text
 //!  CBOR                                    value
 //!  integer, bignum (tags 2, 3)             number
 //!  decimal fraction, bigfloat (tags 4, 5)  number
-//!  binary16, 32, 64                        the number that it exactly is; null for infinities and NaN
-//!  text, bytes                             the same
-//!  array                                   the same
-//!  map                                     object; an integer key is the name of its digits, bytes that of 0x and theirs
-//!  key that is an array (LwM2M 1.2)        objects inside each other
-//!  true, false, null; undefined            the same; null
-//!  any other tag                           its content
+//!  binary16, 32, 64                        its exact number; null for infinities and NaN
+//!  text string, byte string                string, bytes
+//!  array                                   array
+//!  map                                     object; integer keys become decimal names, byte string keys 0x-prefixed hex
+//!  array as a map key (LwM2M 1.2)          nested objects
+//!  true, false, null, undefined            true, false, null, null
+//!  any other tag                           the tagged item
 //! ```
 //!
-//! Definite and indefinite lengths are read. A length that is longer than what is there is refused before anything is
-//! reserved for it. Other keys than text, bytes, integers and paths, equal keys, and simple values without meaning are refused.
+//! Both definite and indefinite lengths are supported. A length that exceeds the remaining input is rejected before any
+//! memory is allocated. Duplicate keys, keys of other types and unassigned simple values are rejected.
 mod reader;
 mod writer;
 

@@ -1,4 +1,4 @@
-//! From bytes to values, in one pass.
+//! A single-pass CBOR decoder.
 use crate::{
     error::Error,
     json::Value,
@@ -8,63 +8,63 @@ use alloy_primitives::hex;
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
 
-/// Reads one CBOR item. Arrays, maps and tags nest at most `depth_max` times; a number may be at any of these levels,
-/// however it is written.
+/// Decodes one CBOR item. Arrays, maps and tags may be nested `depth_max` levels deep. The tags and arrays that encode
+/// a number do not count toward that limit.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where it is not well-formed or breaks a rule of [this module](super);
-/// [`Error::LimitExceeded`] for nesting and for numbers.
+/// Returns [`Error::MalformedPayload`] if the item is not well-formed or violates a rule of [this module](super), and
+/// [`Error::LimitExceeded`] if it is nested too deeply or a number is too large.
 pub fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
-    let mut reader = Reader { bytes, at: 0, depth_max, is_in_number: false };
+    let mut reader = CborReader { bytes, at: 0, depth_max, is_in_number: false };
     let value = reader.item(0)?;
     if reader.at < bytes.len() {
-        return Err(Error::payload(reader.at, "bytes after the item"));
+        return Err(Error::payload(reader.at, "trailing bytes after the item"));
     }
     Ok(value)
 }
 
-/// The bytes that a break consists of.
+/// The "break" stop code that ends an indefinite-length item.
 const BREAK: u8 = 0xff;
-/// Numbers in a key that is a path of LwM2M: object, instance, resource, and its instance.
+/// The maximum length of an LwM2M path key: object, instance, resource and resource instance.
 const PATH_NUMBERS_MAX: u64 = 4;
-/// Levels that a number may take: a decimal fraction, its array, and a bignum in that (RFC 8949, section 3.4.4).
+/// The maximum nesting inside one number: a decimal fraction tag, its array and a bignum (RFC 8949, section 3.4.4).
 const NUMBER_LEVELS_MAX: usize = 3;
 
-struct Reader<'a> {
+struct CborReader<'a> {
     bytes: &'a [u8],
     at: usize,
     depth_max: usize,
-    /// Below a tag that makes a number.
+    /// Whether the reader is inside a tag that encodes a number.
     is_in_number: bool,
 }
 
-/// The first byte of an item and its argument. `None`: indefinite length.
-struct Head {
+/// The initial byte of an item and its argument. The argument is `None` for an indefinite length.
+struct CborHead {
     at: usize,
     major: u8,
     info: u8,
     argument: Option<u64>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> CborReader<'a> {
     fn item(&mut self, depth: usize) -> Result<Value, Error> {
         let head = self.head()?;
         match (head.major, head.argument) {
             (0, Some(value)) => Ok(Value::Number(Decimal::from(value))),
             (1, Some(value)) => Ok(Value::Number(Decimal::new(-BigInt::from(value) - 1u32, 0)?)),
-            (2, length) => self.bytes_of(length).map(Value::Bytes),
-            (3, length) => self.text_of(&head, length).map(Value::Text),
-            (4, length) => self.array(length, self.deeper(depth)?),
-            (5, length) => self.map(length, self.deeper(depth)?),
+            (2, length) => self.read_bytes(length).map(Value::Bytes),
+            (3, length) => self.read_text(&head, length).map(Value::Text),
+            (4, length) => self.array(length, self.nested_depth(depth)?),
+            (5, length) => self.map(length, self.nested_depth(depth)?),
             (6, Some(tag @ 2..=5)) if !self.is_in_number => self.tagged_number(tag, head.at, depth),
-            (6, Some(tag)) => self.tagged(tag, head.at, self.deeper(depth)?),
+            (6, Some(tag)) => self.tagged(tag, head.at, self.nested_depth(depth)?),
             (7, Some(argument)) => simple(&head, argument),
-            _ => Err(Error::payload(head.at, "an integer or a tag of indefinite length")),
+            _ => Err(Error::payload(head.at, "integers and tags cannot have an indefinite length")),
         }
     }
 
-    /// RFC 8949, section 3.
-    fn head(&mut self) -> Result<Head, Error> {
+    /// Reads the head of an item (RFC 8949, section 3).
+    fn head(&mut self) -> Result<CborHead, Error> {
         let at = self.at;
         let first = self.take(1)?.first().copied().unwrap_or_default();
         let (major, info) = (first >> 5, first & 0x1f);
@@ -75,27 +75,27 @@ impl<'a> Reader<'a> {
                 Some(self.take(width)?.iter().fold(0, |value, byte| value << 8 | u64::from(*byte)))
             }
             31 if matches!(major, 2..=5) => None,
-            31 if major == 7 => return Err(Error::payload(at, "a break without a beginning")),
-            _ => return Err(Error::payload(at, "a reserved length")),
+            31 if major == 7 => return Err(Error::payload(at, "unexpected break code")),
+            _ => return Err(Error::payload(at, "reserved additional information value")),
         };
-        Ok(Head { at, major, info, argument })
+        Ok(CborHead { at, major, info, argument })
     }
 
     fn array(&mut self, length: Option<u64>, depth: usize) -> Result<Value, Error> {
-        self.plausible(length, 1)?;
+        self.check_length(length, 1)?;
         let mut elements = Vec::new();
-        let mut left = length;
-        while self.more(&mut left)? {
+        let mut remaining = length;
+        while self.has_next(&mut remaining)? {
             elements.push(self.item(depth)?);
         }
         Ok(Value::Array(elements))
     }
 
     fn map(&mut self, length: Option<u64>, depth: usize) -> Result<Value, Error> {
-        self.plausible(length, 2)?;
+        self.check_length(length, 2)?;
         let mut members = BTreeMap::new();
-        let mut left = length;
-        while self.more(&mut left)? {
+        let mut remaining = length;
+        while self.has_next(&mut remaining)? {
             let key_at = self.at;
             if matches!(self.bytes.get(key_at), Some(0x80..=0x9f)) {
                 self.member_at_path(&mut members, depth)?;
@@ -103,49 +103,50 @@ impl<'a> Reader<'a> {
             }
             let name = match self.item(depth)? {
                 Value::Text(name) => name,
-                // Integers only: another number would have other spellings.
+                // Only integers are allowed, because other numbers have several encodings.
                 Value::Number(number) if matches!(self.bytes.get(key_at), Some(0..=0x3f)) => {
                     number.number().to_string()
                 }
                 Value::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
-                _ => return Err(Error::payload(key_at, "a key is text, bytes, an integer or a path")),
+                _ => return Err(Error::payload(key_at, "map key must be a string, byte string, integer or path")),
             };
             let value = self.item(depth)?;
             if members.insert(name, value).is_some() {
-                return Err(Error::payload(key_at, "a key stands twice in a map"));
+                return Err(Error::payload(key_at, "duplicate map key"));
             }
         }
         Ok(Value::Object(members))
     }
 
-    /// A key that is an array is short for maps inside each other (LwM2M Core 1.2, section 7.5.4).
+    /// Reads a map entry whose key is an array, which abbreviates nested maps (LwM2M Core 1.2, section 7.5.4).
     fn member_at_path(&mut self, mut members: &mut BTreeMap<String, Value>, mut depth: usize) -> Result<(), Error> {
         let key = self.head()?;
-        let wrong = || Error::payload(key.at, "a path as a key has one to four unsigned integers");
-        let twice = || Error::payload(key.at, "a key stands twice in a map");
-        let count = key.argument.filter(|count| (1..=PATH_NUMBERS_MAX).contains(count)).ok_or_else(wrong)?;
-        let name = |head: Head| head.argument.filter(|_| head.major == 0).map(|id| id.to_string()).ok_or_else(wrong);
+        let invalid = || Error::payload(key.at, "path key must have one to four unsigned integers");
+        let duplicate = || Error::payload(key.at, "duplicate map key");
+        let count = key.argument.filter(|count| (1..=PATH_NUMBERS_MAX).contains(count)).ok_or_else(invalid)?;
+        let name =
+            |head: CborHead| head.argument.filter(|_| head.major == 0).map(|id| id.to_string()).ok_or_else(invalid);
         for _ in 1..count {
-            depth = self.deeper(depth)?;
+            depth = self.nested_depth(depth)?;
             members = match members.entry(name(self.head()?)?).or_insert_with(|| Value::Object(BTreeMap::new())) {
                 Value::Object(inner) => inner,
-                _ => return Err(twice()),
+                _ => return Err(duplicate()),
             };
         }
         let last = name(self.head()?)?;
-        members.insert(last, self.item(depth)?).map_or(Ok(()), |_| Err(twice()))
+        members.insert(last, self.item(depth)?).map_or(Ok(()), |_| Err(duplicate()))
     }
 
-    /// Whether another element follows.
-    fn more(&mut self, left: &mut Option<u64>) -> Result<bool, Error> {
-        match left {
+    /// Returns whether the array or map has another element.
+    fn has_next(&mut self, remaining: &mut Option<u64>) -> Result<bool, Error> {
+        match remaining {
             Some(0) => Ok(false),
             Some(count) => {
                 *count = count.saturating_sub(1);
                 Ok(true)
             }
             None => {
-                let next = self.bytes.get(self.at).ok_or(Error::payload(self.at, "the payload ends early"))?;
+                let next = self.bytes.get(self.at).ok_or(Error::payload(self.at, "unexpected end of payload"))?;
                 if *next == BREAK {
                     self.at = self.at.saturating_add(1);
                 }
@@ -154,40 +155,41 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Each item has a byte at least: more of them than bytes cannot be.
-    fn plausible(&self, length: Option<u64>, bytes_each: u64) -> Result<(), Error> {
-        let left = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
-        if length.is_some_and(|length| length.saturating_mul(bytes_each) > left) {
-            return Err(Error::payload(self.at, "a length beyond the end of the payload"));
+    /// Rejects a length that the remaining input cannot hold, given that each element takes at least `bytes_each`
+    /// bytes.
+    fn check_length(&self, length: Option<u64>, bytes_each: u64) -> Result<(), Error> {
+        let remaining = u64::try_from(self.bytes.len().saturating_sub(self.at)).unwrap_or(u64::MAX);
+        if length.is_some_and(|length| length.saturating_mul(bytes_each) > remaining) {
+            return Err(Error::payload(self.at, "length exceeds the remaining payload"));
         }
         Ok(())
     }
 
-    fn bytes_of(&mut self, length: Option<u64>) -> Result<Vec<u8>, Error> {
+    fn read_bytes(&mut self, length: Option<u64>) -> Result<Vec<u8>, Error> {
         match length {
-            Some(length) => self.run(length).map(<[u8]>::to_vec),
+            Some(length) => self.take_declared(length).map(<[u8]>::to_vec),
             None => self.chunks(2, |chunk, _| Ok(chunk.to_vec())).map(|chunks| chunks.concat()),
         }
     }
 
-    fn text_of(&mut self, head: &Head, length: Option<u64>) -> Result<String, Error> {
+    fn read_text(&mut self, head: &CborHead, length: Option<u64>) -> Result<String, Error> {
         let text = |bytes: &[u8], at: usize| {
-            std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Error::payload(at, "text is not UTF-8"))
+            std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Error::payload(at, "string is not valid UTF-8"))
         };
         match length {
-            Some(length) => text(self.run(length)?, head.at),
+            Some(length) => text(self.take_declared(length)?, head.at),
             None => self.chunks(3, text).map(|chunks| chunks.concat()),
         }
     }
 
-    /// Definite chunks of the same kind, up to a break.
+    /// Reads definite-length chunks of the given major type up to a break code.
     fn chunks<T>(&mut self, major: u8, read: impl Fn(&[u8], usize) -> Result<T, Error>) -> Result<Vec<T>, Error> {
         let mut chunks = Vec::new();
-        while self.more(&mut None)? {
+        while self.has_next(&mut None)? {
             let head = self.head()?;
             match head.argument {
-                Some(length) if head.major == major => chunks.push(read(self.run(length)?, head.at)?),
-                _ => return Err(Error::payload(head.at, "a chunk of another kind")),
+                Some(length) if head.major == major => chunks.push(read(self.take_declared(length)?, head.at)?),
+                _ => return Err(Error::payload(head.at, "invalid chunk in an indefinite-length string")),
             }
         }
         Ok(chunks)
@@ -195,14 +197,14 @@ impl<'a> Reader<'a> {
 
     fn tagged_number(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
         self.is_in_number = true;
-        let number = self.tagged(tag, at, self.deeper(depth)?);
+        let number = self.tagged(tag, at, self.nested_depth(depth)?);
         self.is_in_number = false;
         number
     }
 
     fn tagged(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
         let content = self.item(depth)?;
-        let wrong = Error::payload(at, "a tag's content is of the wrong kind");
+        let invalid = Error::payload(at, "tag content has the wrong type");
         match (tag, content) {
             (2 | 3, Value::Bytes(bytes)) => {
                 let magnitude = BigInt::from_bytes_be(num_bigint::Sign::Plus, &bytes);
@@ -211,17 +213,17 @@ impl<'a> Reader<'a> {
             (4 | 5, Value::Array(parts)) => match parts.as_slice() {
                 [Value::Number(exponent), Value::Number(mantissa)] => {
                     let exponent = exponent.to_i32();
-                    let mantissa = mantissa.to_integer().ok_or(wrong.clone())?;
-                    fraction(tag, exponent.ok_or(wrong)?, mantissa).map(Value::Number)
+                    let mantissa = mantissa.to_integer().ok_or(invalid.clone())?;
+                    fraction(tag, exponent.ok_or(invalid)?, mantissa).map(Value::Number)
                 }
-                _ => Err(wrong),
+                _ => Err(invalid),
             },
-            (2..=5, _) => Err(wrong),
+            (2..=5, _) => Err(invalid),
             (_, content) => Ok(content),
         }
     }
 
-    fn deeper(&self, depth: usize) -> Result<usize, Error> {
+    fn nested_depth(&self, depth: usize) -> Result<usize, Error> {
         let beyond = if self.is_in_number { NUMBER_LEVELS_MAX } else { 0 };
         if depth >= self.depth_max.saturating_add(beyond) {
             return Err(Error::limit("nested values", self.depth_max));
@@ -229,46 +231,46 @@ impl<'a> Reader<'a> {
         Ok(depth.saturating_add(1))
     }
 
-    fn run(&mut self, length: u64) -> Result<&'a [u8], Error> {
-        self.plausible(Some(length), 1)?;
+    fn take_declared(&mut self, length: u64) -> Result<&'a [u8], Error> {
+        self.check_length(Some(length), 1)?;
         self.take(usize::try_from(length).unwrap_or(usize::MAX))
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], Error> {
         let end = self.at.saturating_add(count);
-        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "the payload ends early"))?;
+        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "unexpected end of payload"))?;
         self.at = end;
         Ok(bytes)
     }
 }
 
-/// RFC 8949, section 3.4.4.
+/// Converts a decimal fraction or a bigfloat to a decimal (RFC 8949, section 3.4.4).
 fn fraction(tag: u64, exponent: i32, mantissa: BigInt) -> Result<Decimal, Error> {
     if tag == 4 {
         return Decimal::new(mantissa, exponent);
     }
-    // As far as binary64 reaches, and somewhat further.
-    let too_far = Error::LimitExceeded { what: "binary exponents", limit: 1_100 };
+    // The limit slightly exceeds the exponent range of binary64.
+    let out_of_range = Error::LimitExceeded { what: "binary exponents", limit: 1_100 };
     if exponent < 0 {
-        return divided_by_power_of_two(mantissa, exponent.unsigned_abs()).unwrap_or(Err(too_far));
+        return divided_by_power_of_two(mantissa, exponent.unsigned_abs()).unwrap_or(Err(out_of_range));
     }
     if exponent > 1_100 {
-        return Err(too_far);
+        return Err(out_of_range);
     }
     Decimal::new(mantissa << exponent.unsigned_abs(), 0)
 }
 
-fn simple(head: &Head, argument: u64) -> Result<Value, Error> {
+fn simple(head: &CborHead, argument: u64) -> Result<Value, Error> {
     let number = |number: Option<Decimal>| number.map_or(Value::Null, Value::Number);
     match (head.info, argument) {
-        (24, 0..=31) => Err(Error::payload(head.at, "a simple value in more bytes than it needs")),
+        (24, 0..=31) => Err(Error::payload(head.at, "simple value is not minimally encoded")),
         (_, 20) if head.info == 20 => Ok(Value::Bool(false)),
         (_, 21) if head.info == 21 => Ok(Value::Bool(true)),
         (22 | 23, _) => Ok(Value::Null),
         (25, bits) => Ok(number(float16(u16::try_from(bits).unwrap_or_default())?)),
         (26, bits) => Ok(number(float32(u32::try_from(bits).unwrap_or_default())?)),
         (27, bits) => Ok(number(float64(bits)?)),
-        _ => Err(Error::payload(head.at, "a simple value without meaning")),
+        _ => Err(Error::payload(head.at, "unassigned simple value")),
     }
 }
 
@@ -277,7 +279,7 @@ mod tests {
     use super::*;
     use crate::{json::write, limits::DEPTH_MAX};
 
-    fn shown(hex: &str) -> String {
+    fn to_json(hex: &str) -> String {
         match parse(&hex::decode(hex).unwrap(), DEPTH_MAX) {
             Ok(value) => write(&value),
             Err(Error::MalformedPayload { offset, .. }) => format!("malformed at {offset}"),
@@ -285,9 +287,9 @@ mod tests {
         }
     }
 
-    /// RFC 8949, appendix A.
+    /// The examples come from RFC 8949, appendix A.
     #[test]
-    fn examples_of_the_rfc_are_read() {
+    fn decodes_rfc_examples() {
         for (hex, expected) in [
             ("1bffffffffffffffff", "18446744073709551615"),
             ("c249010000000000000000", "18446744073709551616"),
@@ -310,13 +312,13 @@ mod tests {
             ("a282010203840103040506", r#"{"1":{"2":3,"3":{"4":{"5":6}}}}"#),
             ("a142cafe07", "{\"0xcafe\":7}"),
         ] {
-            assert_eq!(shown(hex), expected, "{hex}");
+            assert_eq!(to_json(hex), expected, "{hex}");
         }
     }
 
-    /// RFC 8949, appendix F, and rules of this reader.
+    /// The cases cover RFC 8949, appendix F, and this decoder's own rules.
     #[test]
-    fn what_is_not_well_formed_is_refused() {
+    fn rejects_malformed_items() {
         for (hex, at) in [
             ("", 0),
             ("18", 1),
@@ -345,27 +347,27 @@ mod tests {
             ("0000", 1),
             ("bf01ff", 2),
         ] {
-            assert_eq!(shown(hex), format!("malformed at {at}"), "{hex}");
+            assert_eq!(to_json(hex), format!("malformed at {at}"), "{hex}");
         }
     }
 
     #[test]
-    fn lengths_that_promise_more_than_there_is_cost_nothing() {
+    fn rejects_oversized_lengths_without_allocating() {
         for hex in
             ["9bffffffffffffffff", "bbffffffffffffffff", "5bffffffffffffffff", "7b7fffffffffffffff", "9a7fffffff00"]
         {
-            assert!(shown(hex).starts_with("malformed"), "{hex}");
+            assert!(to_json(hex).starts_with("malformed"), "{hex}");
         }
     }
 
     #[test]
-    fn nesting_is_bounded_at_its_limit() {
+    fn enforces_depth_limit() {
         let nested = |head: &str, depth: usize| format!("{}00", head.repeat(depth));
         for head in ["81", "c6", "a100", "a18100"] {
-            assert!(!shown(&nested(head, DEPTH_MAX)).contains("nested"), "{head}");
-            assert!(shown(&nested(head, DEPTH_MAX + 1)).contains("nested"), "{head}");
+            assert!(!to_json(&nested(head, DEPTH_MAX)).contains("nested"), "{head}");
+            assert!(to_json(&nested(head, DEPTH_MAX + 1)).contains("nested"), "{head}");
         }
         let paths = nested("a1820000", DEPTH_MAX / 2);
-        assert!(!shown(&paths).contains("nested") && shown(&format!("81{paths}")).contains("nested"));
+        assert!(!to_json(&paths).contains("nested") && to_json(&format!("81{paths}")).contains("nested"));
     }
 }

@@ -1,13 +1,14 @@
-//! Values as CBOR: RFC 8949, section 4.2.1, with one choice for numbers that are not integers.
+//! A deterministic CBOR encoder (RFC 8949, section 4.2.1) with a fixed encoding for non-integer numbers.
 use crate::{
     json::Value,
     number::{Decimal, to_float64},
 };
 use num_bigint::{BigInt, Sign};
 
-/// Writes a value: shortest heads, definite lengths, keys in the order of their bytes. Names that are integers become
-/// integer keys, as [`parse`](super::parse) gives integer keys such names. Numbers are integers where they are, binary64
-/// where that is exact, else decimal fractions (tag 4).
+/// Encodes a value with shortest-form heads, definite lengths and keys in bytewise order.
+///
+/// Names that are decimal integers become integer keys, mirroring [`parse`](super::parse). A number is encoded as an
+/// integer if possible, otherwise as binary64 if that is exact, and otherwise as a decimal fraction (tag 4).
 pub fn write(value: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     append(value, &mut out);
@@ -20,21 +21,21 @@ fn append(value: &Value, out: &mut Vec<u8>) {
         Value::Bool(value) => out.push(if *value { 0xf5 } else { 0xf4 }),
         Value::Number(number) => append_number(number, out),
         Value::Text(text) => {
-            head(3, text.len(), out);
+            write_length(3, text.len(), out);
             out.extend_from_slice(text.as_bytes());
         }
         Value::Bytes(bytes) => {
-            head(2, bytes.len(), out);
+            write_length(2, bytes.len(), out);
             out.extend_from_slice(bytes);
         }
         Value::Array(elements) => {
-            head(4, elements.len(), out);
+            write_length(4, elements.len(), out);
             elements.iter().for_each(|element| append(element, out));
         }
         Value::Object(members) => {
             let mut sorted: Vec<_> = members.iter().map(|(name, value)| (key(name), value)).collect();
             sorted.sort_by(|(left, _), (right, _)| left.cmp(right));
-            head(5, sorted.len(), out);
+            write_length(5, sorted.len(), out);
             for (key, value) in sorted {
                 out.extend_from_slice(&key);
                 append(value, out);
@@ -69,7 +70,7 @@ fn append_integer(number: &BigInt, out: &mut Vec<u8>) {
     let negative = number.sign() == Sign::Minus;
     let magnitude = if negative { -number - 1u32 } else { number.clone() };
     match u64::try_from(&magnitude) {
-        Ok(argument) => head_of(u8::from(negative), argument, out),
+        Ok(argument) => write_head(u8::from(negative), argument, out),
         Err(_) => {
             out.push(if negative { 0xc3 } else { 0xc2 });
             append(&Value::Bytes(magnitude.to_bytes_be().1), out);
@@ -77,11 +78,11 @@ fn append_integer(number: &BigInt, out: &mut Vec<u8>) {
     }
 }
 
-fn head(major: u8, length: usize, out: &mut Vec<u8>) {
-    head_of(major, u64::try_from(length).unwrap_or(u64::MAX), out);
+fn write_length(major: u8, length: usize, out: &mut Vec<u8>) {
+    write_head(major, u64::try_from(length).unwrap_or(u64::MAX), out);
 }
 
-fn head_of(major: u8, argument: u64, out: &mut Vec<u8>) {
+fn write_head(major: u8, argument: u64, out: &mut Vec<u8>) {
     let bytes = argument.to_be_bytes();
     let (info, width) = match argument {
         0..=23 => (bytes.last().copied().unwrap_or_default(), 0),
@@ -100,14 +101,14 @@ mod tests {
     use crate::{cbor, json};
 
     #[test]
-    fn written_values_are_read_back() {
+    fn values_round_trip() {
         let text = r#"{"10":[1.5,0.1,-7,18446744073709551616,-18446744073709551617],"-1":"x","a":{"b":true,"c":null},"01":1e30}"#;
         let value = json::parse(text.as_bytes(), 16).unwrap();
         assert_eq!(cbor::parse(&write(&value), 16).unwrap(), value);
     }
 
     #[test]
-    fn one_value_has_one_form() {
+    fn encoding_is_deterministic() {
         let value = json::parse(br#"{"b":1,"1":24,"a":0.1}"#, 16).unwrap();
         assert_eq!(hex::encode(write(&value)), "a30118186161c48220016162 01".replace(' ', ""));
     }

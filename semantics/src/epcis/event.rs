@@ -1,13 +1,13 @@
-//! One event.
+//! Validates and normalizes a single EPCIS event.
 use super::{
     sensor,
-    vocabulary::{self, BIZ_STEP, DISPOSITION, ERROR_REASON, Family, SOURCE_OR_DESTINATION, TRANSACTION},
+    vocabulary::{self, BIZ_STEP, CbvVocabulary, DISPOSITION, ERROR_REASON, SOURCE_OR_DESTINATION, TRANSACTION},
 };
 use crate::{calendar, cefact, error::Error, identifier, json::Value, number::Decimal};
 use alloy_primitives::B256;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An event in the shape of [this module](super).
+/// An event in the normalized shape that [this module](super) describes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     value: Value,
@@ -15,7 +15,7 @@ pub struct Event {
     time_ms: u64,
 }
 
-/// Kinds of events, and whether they have an action.
+/// The standard event types, and whether each one requires an action.
 const KINDS: [(&str, bool); 5] = [
     ("ObjectEvent", true),
     ("AggregationEvent", true),
@@ -24,7 +24,7 @@ const KINDS: [(&str, bool); 5] = [
     ("TransformationEvent", false),
 ];
 
-/// Members that hold identifiers: as they are written, and by their role.
+/// The members that hold identifiers, each with its name in the normalized event.
 const IDENTIFIERS: [(&str, &str); 5] = [
     ("epcList", "epcs"),
     ("parentID", "parent"),
@@ -39,25 +39,25 @@ const QUANTITIES: [(&str, &str); 4] = [
     ("outputQuantityList", "output"),
 ];
 
-type Members = BTreeMap<String, Value>;
+type EventMembers = BTreeMap<String, Value>;
 
 impl Event {
-    /// The event as a value.
+    /// Returns the normalized event as a value tree.
     pub fn value(&self) -> &Value {
         &self.value
     }
 
-    /// Identifiers of what it is about.
+    /// Returns the identifiers of the objects that the event is about.
     pub fn what(&self) -> &[String] {
         &self.what
     }
 
-    /// Unix milliseconds.
+    /// Returns the event time in Unix milliseconds.
     pub fn time_ms(&self) -> u64 {
         self.time_ms
     }
 
-    /// Subjects of the identifiers, each once: however partners write an item, it is one.
+    /// Returns the distinct subjects of the identifiers. Different notations for the same item yield one subject.
     pub fn subjects(&self) -> Vec<B256> {
         let mut seen = BTreeSet::new();
         let subjects = self.what.iter().map(|identifier| identifier::subject(identifier));
@@ -70,15 +70,15 @@ impl Event {
 }
 
 fn read(event: &Value) -> Result<Event, &'static str> {
-    let kind = text(event, "type").or_else(|| text(event, "isA")).ok_or("an event has a type")?;
+    let kind = text(event, "type").or_else(|| text(event, "isA")).ok_or("missing event type")?;
     let known = KINDS.iter().find(|(name, _)| *name == kind);
-    let mut out = Members::new();
+    let mut out = EventMembers::new();
     put_text(&mut out, "type", Some(kind));
     match (known, text(event, "action")) {
         (Some((_, true)), Some(action @ ("ADD" | "OBSERVE" | "DELETE"))) => put_text(&mut out, "action", Some(action)),
-        (Some((_, true)), _) => return Err("an event has an action: ADD, OBSERVE or DELETE"),
+        (Some((_, true)), _) => return Err("action must be ADD, OBSERVE or DELETE"),
         (Some((_, false)), None) | (None, None) => {}
-        (Some((_, false)), Some(_)) => return Err("a transformation has no action"),
+        (Some((_, false)), Some(_)) => return Err("a TransformationEvent must not have an action"),
         (None, Some(action)) => put_text(&mut out, "action", Some(action)),
     }
     put_text(&mut out, "eventID", text(event, "eventID"));
@@ -86,19 +86,19 @@ fn read(event: &Value) -> Result<Event, &'static str> {
     identifiers(event, &mut out, &mut what)?;
     quantities(event, &mut out, &mut what)?;
     let time_ms = when(event, &mut out)?;
-    out.insert("where".to_owned(), place(event)?);
+    out.insert("where".to_owned(), location(event)?);
     out.insert("why".to_owned(), why(event)?);
     out.insert("sensors".to_owned(), sensor::reports(event)?);
     if let Some(error) = event.get("errorDeclaration") {
-        let mut members = Members::new();
-        let time = text(error, "declarationTime").ok_or("an error declaration has a time")?;
+        let mut members = EventMembers::new();
+        let time = text(error, "declarationTime").ok_or("missing declarationTime in errorDeclaration")?;
         members.insert("time".to_owned(), Value::Number(Decimal::from(timestamp(time)?)));
         put_term(&mut members, "reason", text(error, "reason"), ERROR_REASON);
         out.insert("error".to_owned(), Value::Object(members));
     }
     let mut seen = BTreeSet::new();
     what.retain(|identifier| seen.insert(identifier.clone()));
-    // Sensors may report on the place alone.
+    // A sensor event may refer only to a location.
     if what.is_empty() {
         what.extend(event.get("readPoint").and_then(|point| text(point, "id")).map(str::to_owned));
     }
@@ -106,44 +106,44 @@ fn read(event: &Value) -> Result<Event, &'static str> {
     Ok(Event { value: Value::Object(out), what, time_ms })
 }
 
-fn identifiers(event: &Value, out: &mut Members, what: &mut Vec<String>) -> Result<(), &'static str> {
+fn identifiers(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
     for (member, role) in IDENTIFIERS {
         let Some(value) = event.get(member) else { continue };
         if member == "parentID" {
-            let parent = value.as_text().ok_or("an identifier is text")?;
+            let parent = value.as_text().ok_or("identifier must be a string")?;
             add(what, parent)?;
             put_text(out, role, Some(parent));
             continue;
         }
-        let list = value.as_array().ok_or("a list of identifiers is an array")?;
+        let list = value.as_array().ok_or("identifier list must be an array")?;
         for identifier in list {
-            add(what, identifier.as_text().ok_or("an identifier is text")?)?;
+            add(what, identifier.as_text().ok_or("identifier must be a string")?)?;
         }
         out.insert(role.to_owned(), value.clone());
     }
     Ok(())
 }
 
-fn quantities(event: &Value, out: &mut Members, what: &mut Vec<String>) -> Result<(), &'static str> {
+fn quantities(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
     let mut found = Vec::new();
     for (member, role) in QUANTITIES {
         let list = match event.get(member) {
             None => continue,
-            Some(value) => value.as_array().ok_or("a list of quantities is an array")?,
+            Some(value) => value.as_array().ok_or("quantity list must be an array")?,
         };
         for element in list {
-            let class = text(element, "epcClass").ok_or("a quantity has an epcClass")?;
+            let class = text(element, "epcClass").ok_or("missing epcClass in a quantity element")?;
             add(what, class)?;
-            let mut members = Members::new();
+            let mut members = EventMembers::new();
             put_text(&mut members, "class", Some(class));
             put_text(&mut members, "role", Some(role));
             if let Some(quantity) = element.get("quantity") {
-                quantity.as_number().ok_or("a quantity is a number")?;
+                quantity.as_number().ok_or("quantity must be a number")?;
                 members.insert("quantity".to_owned(), quantity.clone());
             }
             if let Some(code) = text(element, "uom") {
                 put_text(&mut members, "uom", Some(code));
-                put_text(&mut members, "unit", cefact::ucum_of(code));
+                put_text(&mut members, "unit", cefact::to_ucum(code));
             }
             found.push(Value::Object(members));
         }
@@ -152,20 +152,20 @@ fn quantities(event: &Value, out: &mut Members, what: &mut Vec<String>) -> Resul
     Ok(())
 }
 
-/// Identifiers are URIs.
+/// Appends an identifier after checking that it looks like a URI.
 fn add(what: &mut Vec<String>, identifier: &str) -> Result<(), &'static str> {
     if !identifier.contains(':') {
-        return Err("an identifier is a URI");
+        return Err("identifier must be a URI");
     }
     what.push(identifier.to_owned());
     Ok(())
 }
 
-fn when(event: &Value, out: &mut Members) -> Result<u64, &'static str> {
-    let time_ms = timestamp(text(event, "eventTime").ok_or("an event has an eventTime")?)?;
-    let zone = text(event, "eventTimeZoneOffset").ok_or("an event has an eventTimeZoneOffset")?;
-    let zone = calendar::zone_minutes(zone).ok_or("a time zone is +hh:mm or -hh:mm")?;
-    let mut when = Members::new();
+fn when(event: &Value, out: &mut EventMembers) -> Result<u64, &'static str> {
+    let time_ms = timestamp(text(event, "eventTime").ok_or("missing eventTime")?)?;
+    let zone = text(event, "eventTimeZoneOffset").ok_or("missing eventTimeZoneOffset")?;
+    let zone = calendar::zone_minutes(zone).ok_or("eventTimeZoneOffset must be +hh:mm or -hh:mm")?;
+    let mut when = EventMembers::new();
     when.insert("eventTime".to_owned(), Value::Number(Decimal::from(time_ms)));
     when.insert("offsetMinutes".to_owned(), Value::Number(Decimal::from(zone)));
     if let Some(record) = text(event, "recordTime") {
@@ -177,21 +177,21 @@ fn when(event: &Value, out: &mut Members) -> Result<u64, &'static str> {
 
 pub(super) fn timestamp(text: &str) -> Result<u64, &'static str> {
     let time = calendar::parse_rfc3339(text).and_then(|time| u64::try_from(time).ok());
-    time.ok_or("a time is an RFC 3339 timestamp with an offset")
+    time.ok_or("time must be an RFC 3339 timestamp with an offset")
 }
 
-fn place(event: &Value) -> Result<Value, &'static str> {
-    let mut members = Members::new();
+fn location(event: &Value) -> Result<Value, &'static str> {
+    let mut members = EventMembers::new();
     for name in ["readPoint", "bizLocation"] {
-        if let Some(place) = event.get(name) {
-            put_text(&mut members, name, Some(text(place, "id").ok_or("a place has an id")?));
+        if let Some(location) = event.get(name) {
+            put_text(&mut members, name, Some(text(location, "id").ok_or("missing id in readPoint or bizLocation")?));
         }
     }
     Ok(Value::Object(members))
 }
 
 fn why(event: &Value) -> Result<Value, &'static str> {
-    let mut members = Members::new();
+    let mut members = EventMembers::new();
     put_term(&mut members, "bizStep", text(event, "bizStep"), BIZ_STEP);
     put_term(&mut members, "disposition", text(event, "disposition"), DISPOSITION);
     if let Some(persistent) = event.get("persistentDisposition") {
@@ -209,8 +209,8 @@ fn why(event: &Value) -> Result<Value, &'static str> {
     ] {
         let mut found = Vec::new();
         for element in event.get(list).and_then(Value::as_array).unwrap_or_default() {
-            let mut pair = Members::new();
-            let id = text(element, member).ok_or("transactions, sources and destinations have identifiers")?;
+            let mut pair = EventMembers::new();
+            let id = text(element, member).ok_or("missing identifier in a transaction, source or destination")?;
             put_text(&mut pair, "id", Some(id));
             put_term(&mut pair, "type", text(element, "type"), family);
             found.push(Value::Object(pair));
@@ -224,13 +224,13 @@ pub(super) fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
     value.get(name).and_then(Value::as_text)
 }
 
-pub(super) fn put_text(members: &mut Members, name: &str, value: Option<&str>) {
+pub(super) fn put_text(members: &mut EventMembers, name: &str, value: Option<&str>) {
     if let Some(value) = value {
         members.insert(name.to_owned(), Value::Text(value.to_owned()));
     }
 }
 
-fn put_term(members: &mut Members, name: &str, value: Option<&str>, family: Family) {
+fn put_term(members: &mut EventMembers, name: &str, value: Option<&str>, family: CbvVocabulary) {
     if let Some(value) = value {
         members.insert(name.to_owned(), Value::Text(vocabulary::term(value, family)));
     }
@@ -247,13 +247,13 @@ mod tests {
         )
     }
 
-    fn one(more: &str) -> Result<Event, Error> {
+    fn parse_event(more: &str) -> Result<Event, Error> {
         parse(event(more).as_bytes()).map(|mut events| events.remove(0))
     }
 
     #[test]
-    fn an_event_says_what_when_where_and_why() {
-        let event = one(concat!(
+    fn normalizes_what_when_where_and_why() {
+        let event = parse_event(concat!(
             r#","epcList":["urn:epc:id:sgtin:1.2.3"],"bizStep":"shipping","disposition":"urn:epcglobal:cbv:disp:in_transit","#,
             r#""readPoint":{"id":"urn:r"},"sensorElementList":[{"sensorReport":[{"type":"Temperature","value":4.5,"uom":"CEL"}]}]"#
         ))
@@ -271,9 +271,9 @@ mod tests {
     }
 
     #[test]
-    fn reports_have_device_and_times_of_their_element_unless_they_say() {
+    fn reports_inherit_device_and_times_from_metadata() {
         let sensors = |device: usize, time: &str, report: &str| {
-            one(&format!(
+            parse_event(&format!(
                 r#","sensorElementList":[{{"sensorMetadata":{{"deviceID":"{}","time":"{time}"}},"sensorReport":[{report}]}}]"#,
                 "d".repeat(device)
             ))
@@ -292,8 +292,8 @@ mod tests {
     }
 
     #[test]
-    fn events_that_break_the_standard_are_refused() {
-        assert!(one("").is_ok());
+    fn rejects_invalid_events() {
+        assert!(parse_event("").is_ok());
         for more in [
             r#","epcList":"urn:a""#,
             r#","epcList":[1]"#,
@@ -304,7 +304,7 @@ mod tests {
             r#","errorDeclaration":{}"#,
             r#","bizTransactionList":[{"type":"po"}]"#,
         ] {
-            assert!(matches!(one(more), Err(Error::MalformedPayload { .. })), "{more}");
+            assert!(matches!(parse_event(more), Err(Error::MalformedPayload { .. })), "{more}");
         }
         for text in [
             r#"{"type":"EPCISDocument","schemaVersion":"1.2","epcisBody":{"eventList":[]}}"#,

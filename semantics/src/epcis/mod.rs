@@ -1,19 +1,20 @@
-//! EPCIS events (GS1 EPCIS 2.0.1 in JSON-LD; 1.x and 2.0 in XML), brought into one shape: what, when, where, why.
+//! Normalizes GS1 EPCIS events (2.0.1 in JSON-LD; 1.x and 2.0 in XML) into one shape: what, when, where and why.
 //!
 //! ```text
 //!  {"type": "ObjectEvent", "action": "OBSERVE", "eventID": ...,
-//!   "what":    [identifiers],                     every instance and class that the event is about, each once
-//!   "epcs", "parent", "children", "inputs", "outputs":  the same by their role
+//!   "what":    [identifiers],                     all distinct instances and classes in the event
+//!   "epcs", "parent", "children", "inputs", "outputs":  the instance identifiers, grouped by role
 //!   "quantities": [{"class", "quantity", "unit", "role"}],
-//!   "when":    {"eventTime", "recordTime", "offsetMinutes"},      times in unix milliseconds
+//!   "when":    {"eventTime", "recordTime", "offsetMinutes"},      times in Unix milliseconds
 //!   "where":   {"readPoint", "bizLocation"},
 //!   "why":     {"bizStep", "disposition", "set", "unset", "transactions", "sources", "destinations"},
-//!   "sensors": [{"type", "value", "unit", "time", ...}],          one for each sensor report
+//!   "sensors": [{"type", "value", "unit", "time", ...}],          one entry per sensor report
 //!   "error":   {"reason", "time"}}
 //! ```
 //!
-//! Terms of the Core Business Vocabulary have one form, the URI `https://ref.gs1.org/cbv/BizStep-shipping`, whether they
-//! were written bare, as URN or as URI. Units of UN/CEFACT Recommendation 20 become UCUM. Extensions are not kept.
+//! Core Business Vocabulary terms are normalized to web URIs such as `https://ref.gs1.org/cbv/BizStep-shipping`,
+//! whether the input uses a bare term, a URN or a URI. UN/CEFACT Recommendation 20 units are translated to UCUM.
+//! Extensions are dropped.
 mod document;
 mod event;
 mod sensor;

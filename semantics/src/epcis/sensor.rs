@@ -1,4 +1,4 @@
-//! Sensor reports of an event.
+//! Normalizes the sensor reports of an event.
 use super::{
     event::{put_text, text, timestamp},
     vocabulary,
@@ -6,7 +6,7 @@ use super::{
 use crate::{cefact, json::Value, limits::TEXT_BYTES_MAX, number::Decimal};
 use std::collections::BTreeMap;
 
-/// Members that are kept as they are.
+/// The string members that are copied unchanged.
 const TEXTS: [&str; 9] = [
     "component",
     "stringValue",
@@ -20,40 +20,42 @@ const TEXTS: [&str; 9] = [
 ];
 const NUMBERS: [&str; 7] = ["value", "minValue", "maxValue", "meanValue", "sDev", "percRank", "percValue"];
 
-/// All reports of an event, each with the time and device of its element where it has none of its own.
+/// Returns all sensor reports of an event. A report without its own time or device inherits them from its sensor
+/// element.
 pub(super) fn reports(event: &Value) -> Result<Value, &'static str> {
     let mut found = Vec::new();
     for element in event.get("sensorElementList").and_then(Value::as_array).unwrap_or_default() {
-        let shared = Shared::of(event, element.get("sensorMetadata"))?;
+        let shared = SensorMetadata::parse(event, element.get("sensorMetadata"))?;
         let reports = element.get("sensorReport").and_then(Value::as_array);
-        for report in reports.ok_or("a sensor element has reports")? {
-            found.push(one(&shared, report)?);
+        for report in reports.ok_or("missing sensorReport in a sensor element")? {
+            found.push(normalize_report(&shared, report)?);
         }
     }
     Ok(Value::Array(found))
 }
 
-/// What an element says for all its reports: read once, for there may be thousands.
-struct Shared<'e> {
+/// The metadata that a sensor element provides for all its reports. It is parsed once, because there may be thousands
+/// of reports.
+struct SensorMetadata<'e> {
     device: Option<&'e str>,
-    /// Names of times and unix milliseconds; what is no time matters only to a report without its own.
+    /// The time members in Unix milliseconds, by name. An invalid time is only an error if a report inherits it.
     times: [(&'static str, Option<Result<u64, &'static str>>); 3],
 }
 
-impl<'e> Shared<'e> {
-    fn of(event: &'e Value, metadata: Option<&'e Value>) -> Result<Self, &'static str> {
-        let said = |name: &str| metadata.and_then(|metadata| text(metadata, name));
-        let device = said("deviceID");
+impl<'e> SensorMetadata<'e> {
+    fn parse(event: &'e Value, metadata: Option<&'e Value>) -> Result<Self, &'static str> {
+        let member = |name: &str| metadata.and_then(|metadata| text(metadata, name));
+        let device = member("deviceID");
         if device.is_some_and(|device| device.len() > TEXT_BYTES_MAX) {
-            return Err("a deviceID is longer than any text may be");
+            return Err("deviceID exceeds the maximum string length");
         }
-        let time = said("time").or_else(|| text(event, "eventTime"));
-        let times = [("time", time), ("startTime", said("startTime")), ("endTime", said("endTime"))];
+        let time = member("time").or_else(|| text(event, "eventTime"));
+        let times = [("time", time), ("startTime", member("startTime")), ("endTime", member("endTime"))];
         Ok(Self { device, times: times.map(|(name, time)| (name, time.map(timestamp))) })
     }
 }
 
-fn one(shared: &Shared<'_>, report: &Value) -> Result<Value, &'static str> {
+fn normalize_report(shared: &SensorMetadata<'_>, report: &Value) -> Result<Value, &'static str> {
     let mut members = BTreeMap::new();
     if let Some(kind) = text(report, "type") {
         put_text(&mut members, "type", Some(&vocabulary::measurement(kind)));
@@ -63,20 +65,20 @@ fn one(shared: &Shared<'_>, report: &Value) -> Result<Value, &'static str> {
     }
     for name in NUMBERS {
         if let Some(value) = report.get(name) {
-            value.as_number().ok_or("a sensor's values are numbers")?;
+            value.as_number().ok_or("sensor values must be numbers")?;
             members.insert(name.to_owned(), value.clone());
         }
     }
     if let Some(value) = report.get("booleanValue") {
-        value.as_bool().ok_or("a booleanValue is true or false")?;
+        value.as_bool().ok_or("booleanValue must be true or false")?;
         members.insert("booleanValue".to_owned(), value.clone());
     }
     if let Some(code) = text(report, "uom") {
-        put_text(&mut members, "unit", cefact::ucum_of(code));
+        put_text(&mut members, "unit", cefact::to_ucum(code));
     }
     put_text(&mut members, "deviceID", text(report, "deviceID").or(shared.device));
-    for (name, of_all) in shared.times {
-        if let Some(time) = text(report, name).map(timestamp).or(of_all) {
+    for (name, inherited) in shared.times {
+        if let Some(time) = text(report, name).map(timestamp).or(inherited) {
             members.insert(name.to_owned(), Value::Number(Decimal::from(time?)));
         }
     }

@@ -1,23 +1,23 @@
-//! Terms of the Core Business Vocabulary in one form.
+//! Normalizes Core Business Vocabulary (CBV) terms.
 
-/// A family of terms: its name in web URIs, and in URNs.
+/// A CBV vocabulary, identified by its names in web URIs and in URNs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Family {
+pub(super) struct CbvVocabulary {
     web: &'static str,
     urn: &'static str,
 }
 
-pub(super) const BIZ_STEP: Family = Family { web: "BizStep", urn: "bizstep" };
-pub(super) const DISPOSITION: Family = Family { web: "Disp", urn: "disp" };
-pub(super) const TRANSACTION: Family = Family { web: "BTT", urn: "btt" };
-pub(super) const SOURCE_OR_DESTINATION: Family = Family { web: "SDT", urn: "sdt" };
-pub(super) const ERROR_REASON: Family = Family { web: "ER", urn: "er" };
+pub(super) const BIZ_STEP: CbvVocabulary = CbvVocabulary { web: "BizStep", urn: "bizstep" };
+pub(super) const DISPOSITION: CbvVocabulary = CbvVocabulary { web: "Disp", urn: "disp" };
+pub(super) const TRANSACTION: CbvVocabulary = CbvVocabulary { web: "BTT", urn: "btt" };
+pub(super) const SOURCE_OR_DESTINATION: CbvVocabulary = CbvVocabulary { web: "SDT", urn: "sdt" };
+pub(super) const ERROR_REASON: CbvVocabulary = CbvVocabulary { web: "ER", urn: "er" };
 
 const WEB: &str = "https://ref.gs1.org/cbv/";
 const URN: &str = "urn:epcglobal:cbv:";
 
-/// A term as a web URI. Terms of others, which have a scheme of their own, stay as they are.
-pub(super) fn term(text: &str, family: Family) -> String {
+/// Returns a term as a web URI. Terms with another URI scheme or namespace are returned unchanged.
+pub(super) fn term(text: &str, family: CbvVocabulary) -> String {
     let bare = if let Some(rest) = text.strip_prefix(URN) {
         rest.strip_prefix(family.urn).and_then(|rest| rest.strip_prefix(':'))
     } else if let Some(rest) = text.strip_prefix("cbv:") {
@@ -31,7 +31,7 @@ pub(super) fn term(text: &str, family: Family) -> String {
     }
 }
 
-/// The type of a sensor report as a web URI of GS1's vocabulary.
+/// Returns a sensor report type as a URI in the GS1 Web Vocabulary.
 pub(super) fn measurement(text: &str) -> String {
     let bare = text.strip_prefix("gs1:").unwrap_or(text);
     if bare.contains(':') { text.to_owned() } else { format!("https://gs1.org/voc/{bare}") }
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_three_spellings_of_a_term_are_one() {
+    fn normalizes_all_term_notations() {
         let uri = "https://ref.gs1.org/cbv/BizStep-shipping";
         for text in ["shipping", "urn:epcglobal:cbv:bizstep:shipping", "cbv:BizStep-shipping", uri] {
             assert_eq!(term(text, BIZ_STEP), uri, "{text}");

@@ -1,24 +1,25 @@
-//! Events in XML, as EPCIS 1.x and 2.0 have them: the same events as in JSON-LD, which they are brought into.
+//! Converts EPCIS 1.x and 2.0 XML events to their JSON-LD equivalent.
 //!
-//! Members that later versions added stand in `extension`s, some deep, which say nothing themselves.
+//! Members from later versions of the standard are wrapped in `extension` elements, which may be nested. These wrappers
+//! are flattened.
 use crate::{json::Value, number::Decimal, xml::Element};
 use std::collections::BTreeMap;
 
-/// Elements around events.
-const AROUND: [&str; 7] =
+/// The elements that may contain events.
+const CONTAINERS: [&str; 7] =
     ["Body", "EPCISBody", "QueryResults", "resultsBody", "EventList", "extension", "EPCISQueryDocument"];
-/// Elements that only hold what later versions added.
+/// The wrapper elements for members from later versions.
 const EXTENSIONS: [&str; 2] = ["extension", "baseExtension"];
-/// Attributes of sensor reports that are numbers.
+/// The numeric attributes of a sensor report.
 const NUMBERS: [&str; 7] = ["value", "minValue", "maxValue", "meanValue", "sDev", "percRank", "percValue"];
 
-/// The events of a document, of a query's results, or one alone.
+/// Returns the events of a document, a query result or a standalone event.
 pub(super) fn events(root: &Element) -> Vec<Value> {
     if root.name.ends_with("Event") {
         return vec![event(root)];
     }
     let inside =
-        root.children.iter().filter(|child| child.name.ends_with("Event") || AROUND.contains(&child.name.as_str()));
+        root.children.iter().filter(|child| child.name.ends_with("Event") || CONTAINERS.contains(&child.name.as_str()));
     inside.flat_map(events).collect()
 }
 
@@ -42,11 +43,11 @@ fn collect(element: &Element, members: &mut BTreeMap<String, Value>) {
             "sensorElementList" => each(sensor),
             "readPoint" | "bizLocation" | "errorDeclaration" => object(child),
             "persistentDisposition" => {
-                let of = |name: &str| {
+                let terms_named = |name: &str| {
                     let terms = child.children.iter().filter(|term| term.name == name).map(|term| text(&term.text));
                     (name.to_owned(), Value::Array(terms.collect()))
                 };
-                Value::Object(BTreeMap::from([of("set"), of("unset")]))
+                Value::Object(BTreeMap::from([terms_named("set"), terms_named("unset")]))
             }
             _ => text(&child.text),
         };
@@ -58,12 +59,12 @@ fn text(text: &str) -> Value {
     Value::Text(text.to_owned())
 }
 
-/// A number; what is none stays text, and is refused by who needs a number.
+/// Parses a number. Invalid input remains a string and is rejected later if a number is required.
 fn number(digits: &str) -> Value {
     Decimal::parse(digits).map_or_else(|_| text(digits), Value::Number)
 }
 
-/// Children as members.
+/// Converts an element's children to the members of an object.
 fn object(element: &Element) -> Value {
     Value::Object(element.children.iter().map(|child| (child.name.clone(), text(&child.text))).collect())
 }
@@ -73,7 +74,7 @@ fn quantity(element: &Element) -> Value {
     Value::Object(element.children.iter().map(|child| (child.name.clone(), value(child))).collect())
 }
 
-/// `<source type="...">...</source>`: `{"type": ..., "source": ...}`.
+/// Converts `<source type="...">...</source>` to `{"type": ..., "source": ...}`.
 fn typed(element: &Element) -> Value {
     let kind = element.attribute("type").map(|kind| ("type".to_owned(), text(kind)));
     Value::Object(kind.into_iter().chain([(element.name.clone(), text(&element.text))]).collect())
@@ -103,9 +104,9 @@ fn attributes(element: &Element) -> Value {
 mod tests {
     use crate::epcis::parse;
 
-    /// As the XML binding of EPCIS 1.2 has it (section 9.6), beside the same in JSON-LD.
+    /// The XML follows the binding of EPCIS 1.2, section 9.6.
     #[test]
-    fn an_event_in_xml_is_the_event_in_json() {
+    fn xml_and_json_events_are_equivalent() {
         let xml = r#"<?xml version="1.0" encoding="UTF-8"?>
             <epcis:EPCISDocument xmlns:epcis="urn:epcglobal:epcis:xsd:1" schemaVersion="1.2" creationDate="2026-12-01T12:00:00Z">
             <EPCISBody><EventList><ObjectEvent>
@@ -133,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn events_of_later_versions_are_found_in_extensions() {
+    fn finds_events_inside_extensions() {
         let event = "<eventTime>2026-12-01T12:30:00Z</eventTime><eventTimeZoneOffset>+00:00</eventTimeZoneOffset>";
         let document = format!(
             "<d:EPCISDocument xmlns:d='urn:epcglobal:epcis:xsd:1' schemaVersion='1.2'><EPCISBody><EventList><extension><TransformationEvent>{event}\

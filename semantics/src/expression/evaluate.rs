@@ -1,68 +1,69 @@
-//! Nodes to numbers.
-use super::{Expression, Function, Node, Operator};
+//! Evaluates expression trees.
+use super::{ExprNode, Expression, Function, Operator};
 use crate::{
     calendar,
     error::Error,
     limits::{FIELD_BITS_MAX, POWER_MAX},
     meter::{Work, prices},
-    number::{Decimal, Rational, Rounding, curves, float16, float32, float64},
-    reading::Reading,
+    number::{Decimal, Rational, Rounding, float16, float32, float64, transcendental},
+    raw_value::RawValue,
 };
 use num_bigint::BigInt;
 use num_traits::{Signed, Zero};
 use std::cmp::Ordering;
 
-/// Values of names, by their positions in [`Expression::names`].
+/// The values of an expression's variables, in the order of [`Expression::names`].
 type Values<'a> = &'a [Option<Rational>];
 
 impl Expression {
-    /// The result, or none if a value that it needs is missing. `values` are in the order of [`Self::names`].
+    /// Evaluates the expression. Returns `None` if a variable that it needs has no value. `values` must be in the order
+    /// of [`Self::names`].
     ///
     /// # Errors
-    /// [`Error::Inexact`] for a division by zero and for bit functions of what is not a whole number;
-    /// [`Error::LimitExceeded`]; [`Error::OutOfWork`].
+    /// Returns an error if an operand is invalid, such as a zero divisor or a fraction in a bitwise function, if a
+    /// limit is exceeded, or if the meter is exhausted.
     pub(crate) fn evaluate(&self, values: Values<'_>, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
-        node(&self.root, values, work)
+        eval(&self.root, values, work)
     }
 }
 
-fn node(of: &Node, values: Values<'_>, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
+fn eval(expr: &ExprNode, values: Values<'_>, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
     work.step()?;
-    Ok(match of {
-        Node::Number(number) => Some(number.clone()),
-        Node::Name(position) => values.get(*position).cloned().flatten(),
-        Node::Negate(inner) => node(inner, values, work)?.map(|number| number.negated()),
-        Node::Not(inner) => node(inner, values, work)?.map(|number| truth(number.is_zero())),
-        Node::Power(base, power) => match (node(base, values, work)?, node(power, values, work)?) {
-            (Some(base), Some(power)) => Some(raised(&base, &power, work)?),
+    Ok(match expr {
+        ExprNode::Number(number) => Some(number.clone()),
+        ExprNode::Name(position) => values.get(*position).cloned().flatten(),
+        ExprNode::Negate(inner) => eval(inner, values, work)?.map(|number| number.negated()),
+        ExprNode::Not(inner) => eval(inner, values, work)?.map(|number| from_bool(number.is_zero())),
+        ExprNode::Power(base, power) => match (eval(base, values, work)?, eval(power, values, work)?) {
+            (Some(base), Some(power)) => Some(pow(&base, &power, work)?),
             _ => None,
         },
-        Node::Binary(operator, left, right) => match node(left, values, work)? {
+        ExprNode::Binary(operator, left, right) => match eval(left, values, work)? {
             Some(left) => binary(*operator, left, right, values, work)?,
             None => None,
         },
-        Node::Call(function, arguments) => call(*function, arguments, values, work)?,
+        ExprNode::Call(function, arguments) => call(*function, arguments, values, work)?,
     })
 }
 
-/// By squaring; of powers that are no whole numbers by logarithm and exponential.
-fn raised(base: &Rational, power: &Rational, work: &mut Work<'_>) -> Result<Rational, Error> {
+/// Raises `base` to `power`. Integer exponents use repeated squaring, and fractional exponents use `exp` and `ln`.
+fn pow(base: &Rational, power: &Rational, work: &mut Work<'_>) -> Result<Rational, Error> {
     if power.bits() > 64 {
         work.number(power.bits())?;
     }
-    if !is_whole(power) {
+    if !is_integer(power) {
         work.number(base.bits().saturating_add(power.bits()))?;
         work.spend(prices::CURVE, 2)?;
         if base.is_zero() && !power.is_negative() {
             return Ok(Rational::zero());
         }
-        let exponent = curves::ln(base)?.multiply(power)?;
+        let exponent = transcendental::ln(base)?.multiply(power)?;
         work.number(exponent.bits())?;
-        return curves::exp(&exponent);
+        return transcendental::exp(&exponent);
     }
-    let needed = "a whole number from -128 to 128 as a power";
-    let found = || Reading::Number(power.clone()).shown();
-    let power = whole_power(power).ok_or_else(|| Error::InvalidValue { needed, found: found() })?;
+    let needed = "an integer exponent from -128 to 128";
+    let found = || RawValue::Number(power.clone()).describe();
+    let power = integer_exponent(power).ok_or_else(|| Error::InvalidValue { needed, found: found() })?;
     let mut product = Rational::one();
     for bit in (0..=POWER_MAX.ilog2()).rev() {
         work.number(product.bits().saturating_add(base.bits()))?;
@@ -74,47 +75,47 @@ fn raised(base: &Rational, power: &Rational, work: &mut Work<'_>) -> Result<Rati
     if power < 0 { product.inverse().ok_or(Error::Inexact) } else { Ok(product) }
 }
 
-/// Whether a number has no fraction.
-pub(super) fn is_whole(number: &Rational) -> bool {
+/// Returns whether a number is an integer.
+pub(super) fn is_integer(number: &Rational) -> bool {
     number.to_scaled(0, Rounding::Exact).is_ok()
 }
 
-/// A whole power that an expression may have.
-pub(super) fn whole_power(power: &Rational) -> Option<i32> {
+/// Returns the exponent if it is an integer within [`POWER_MAX`].
+pub(super) fn integer_exponent(power: &Rational) -> Option<i32> {
     let power = i32::try_from(power.to_scaled(0, Rounding::Exact).ok()?).ok()?;
     (power.unsigned_abs() <= POWER_MAX).then_some(power)
 }
 
-fn truth(value: bool) -> Rational {
+fn from_bool(value: bool) -> Rational {
     if value { Rational::one() } else { Rational::zero() }
 }
 
 fn binary(
     operator: Operator,
     left: Rational,
-    right: &Node,
+    right: &ExprNode,
     values: Values<'_>,
     work: &mut Work<'_>,
 ) -> Result<Option<Rational>, Error> {
-    // The right side of these is not looked at if the left one decides.
+    // `&&` and `||` short-circuit.
     match operator {
-        Operator::And if left.is_zero() => return Ok(Some(truth(false))),
-        Operator::Or if !left.is_zero() => return Ok(Some(truth(true))),
+        Operator::And if left.is_zero() => return Ok(Some(from_bool(false))),
+        Operator::Or if !left.is_zero() => return Ok(Some(from_bool(true))),
         _ => {}
     }
-    let Some(right) = node(right, values, work)? else { return Ok(None) };
+    let Some(right) = eval(right, values, work)? else { return Ok(None) };
     work.number(left.bits().saturating_add(right.bits()))?;
     if matches!(operator, Operator::Divide | Operator::Modulo) && right.is_zero() {
-        return Err(Error::InvalidValue { needed: "a divisor other than 0", found: "0".to_owned() });
+        return Err(Error::InvalidValue { needed: "a nonzero divisor", found: "0".to_owned() });
     }
     Ok(Some(match operator {
-        Operator::And | Operator::Or => truth(!right.is_zero()),
-        Operator::Equal => truth(left == right),
-        Operator::NotEqual => truth(left != right),
-        Operator::Less => truth(left < right),
-        Operator::LessOrEqual => truth(left <= right),
-        Operator::Greater => truth(left > right),
-        Operator::GreaterOrEqual => truth(left >= right),
+        Operator::And | Operator::Or => from_bool(!right.is_zero()),
+        Operator::Equal => from_bool(left == right),
+        Operator::NotEqual => from_bool(left != right),
+        Operator::Less => from_bool(left < right),
+        Operator::LessOrEqual => from_bool(left <= right),
+        Operator::Greater => from_bool(left > right),
+        Operator::GreaterOrEqual => from_bool(left >= right),
         Operator::Add => left.add(&right)?,
         Operator::Subtract => left.subtract(&right)?,
         Operator::Multiply => left.multiply(&right)?,
@@ -128,34 +129,34 @@ fn binary(
 
 fn call(
     function: Function,
-    arguments: &[Node],
+    arguments: &[ExprNode],
     values: Values<'_>,
     work: &mut Work<'_>,
 ) -> Result<Option<Rational>, Error> {
     match (function, arguments) {
         (Function::If, [condition, yes, no]) => {
-            return match node(condition, values, work)? {
-                Some(condition) => node(if condition.is_zero() { no } else { yes }, values, work),
+            return match eval(condition, values, work)? {
+                Some(condition) => eval(if condition.is_zero() { no } else { yes }, values, work),
                 None => Ok(None),
             };
         }
         (Function::Default, [first, second]) => {
-            return match node(first, values, work)? {
+            return match eval(first, values, work)? {
                 Some(value) => Ok(Some(value)),
-                None => node(second, values, work),
+                None => eval(second, values, work),
             };
         }
         _ => {}
     }
     let mut numbers = Vec::with_capacity(arguments.len());
     for argument in arguments {
-        let Some(number) = node(argument, values, work)? else { return Ok(None) };
+        let Some(number) = eval(argument, values, work)? else { return Ok(None) };
         work.number(number.bits())?;
         numbers.push(number);
     }
     if let (Function::Float, [bits, width]) = (function, numbers.as_slice()) {
         let (bits, width) = (word(bits)?, self::width(width)?);
-        // Gateways write registers as signed numbers.
+        // Some gateways report registers as signed numbers.
         let bits = if bits.is_negative() { bits & mask(width) } else { bits };
         return Ok(float(bits, width)?.map(|number| number.to_rational()));
     }
@@ -169,14 +170,14 @@ fn call(
     apply(function, &numbers).map(Some)
 }
 
-/// What the bits of a binary number mean; none for infinities and what is no number.
+/// Interprets `bits` as an IEEE 754 float of the given width. Returns `None` for infinities and NaN.
 fn float(bits: BigInt, width: u64) -> Result<Option<Decimal>, Error> {
-    let wrong = |_| Error::Inexact;
+    let invalid = |_| Error::Inexact;
     match width {
-        16 => float16(u16::try_from(bits).map_err(wrong)?),
-        32 => float32(u32::try_from(bits).map_err(wrong)?),
-        64 => float64(u64::try_from(bits).map_err(wrong)?),
-        _ => Err(Error::InvalidValue { needed: "16, 32 or 64 bits of a float", found: width.to_string() }),
+        16 => float16(u16::try_from(bits).map_err(invalid)?),
+        32 => float32(u32::try_from(bits).map_err(invalid)?),
+        64 => float64(u64::try_from(bits).map_err(invalid)?),
+        _ => Err(Error::InvalidValue { needed: "a float width of 16, 32 or 64", found: width.to_string() }),
     }
 }
 
@@ -216,14 +217,14 @@ fn apply(function: Function, numbers: &[Rational]) -> Result<Rational, Error> {
         (Function::Bit, [x, position]) => Rational::from((word(x)? >> width(position)?) & BigInt::from(1)),
         (Function::Bits, [x, lowest, count]) => Rational::from((word(x)? >> width(lowest)?) & mask(width(count)?)),
         (Function::Signed, [x, bits]) => Rational::from(signed(word(x)?, width(bits)?)),
-        (Function::Ln, [x]) => curves::ln(x)?,
-        (Function::Log10, [x]) => curves::log10(x)?,
-        (Function::Exp, [x]) => curves::exp(x)?,
-        (Function::Sqrt, [x]) => curves::sqrt(x)?,
-        (Function::Sin, [x]) => curves::sin(x)?,
-        (Function::Cos, [x]) => curves::cos(x)?,
-        (Function::Atan2, [y, x]) => curves::atan2(y, x)?,
-        // Two digits before the point are minutes, as in NMEA 0183.
+        (Function::Ln, [x]) => transcendental::ln(x)?,
+        (Function::Log10, [x]) => transcendental::log10(x)?,
+        (Function::Exp, [x]) => transcendental::exp(x)?,
+        (Function::Sqrt, [x]) => transcendental::sqrt(x)?,
+        (Function::Sin, [x]) => transcendental::sin(x)?,
+        (Function::Cos, [x]) => transcendental::cos(x)?,
+        (Function::Atan2, [y, x]) => transcendental::atan2(y, x)?,
+        // The last two digits before the decimal point are minutes, as in NMEA 0183.
         (Function::Degrees, [x]) => {
             let whole = apply(Function::Trunc, &[x.divide(&Rational::from(100))?])?;
             let minutes = x.subtract(&whole.multiply(&Rational::from(100))?)?;
@@ -244,31 +245,32 @@ fn integer(number: &Rational) -> Result<BigInt, Error> {
     number.to_scaled(0, Rounding::Exact)
 }
 
-/// A whole number of at most [`FIELD_BITS_MAX`] bits; below zero its bits are those of two's complement.
+/// Converts a number to an integer of at most [`FIELD_BITS_MAX`] bits. Bitwise functions treat negative integers as
+/// two's complement.
 fn word(number: &Rational) -> Result<BigInt, Error> {
-    let needed = "a whole number for its bits";
+    let needed = "an integer for a bitwise function";
     let integer = integer(number);
-    checked(integer.map_err(|_| Error::InvalidValue { needed, found: Reading::Number(number.clone()).shown() })?)
+    checked(integer.map_err(|_| Error::InvalidValue { needed, found: RawValue::Number(number.clone()).describe() })?)
 }
 
-/// So many bits that are set.
+/// Returns a mask with the low `width` bits set.
 fn mask(width: u64) -> BigInt {
     (BigInt::from(1) << width) - 1u32
 }
 
 fn checked(integer: BigInt) -> Result<BigInt, Error> {
     match integer.bits().cmp(&FIELD_BITS_MAX) {
-        Ordering::Greater => Err(Error::LimitExceeded { what: "bits of a whole number", limit: FIELD_BITS_MAX }),
+        Ordering::Greater => Err(Error::LimitExceeded { what: "bits of an integer", limit: FIELD_BITS_MAX }),
         _ => Ok(integer),
     }
 }
 
 fn width(number: &Rational) -> Result<u64, Error> {
-    let too_wide = Error::LimitExceeded { what: "bits of a whole number", limit: FIELD_BITS_MAX };
+    let too_wide = Error::LimitExceeded { what: "bits of an integer", limit: FIELD_BITS_MAX };
     u64::try_from(word(number)?).ok().filter(|bits| *bits <= FIELD_BITS_MAX).ok_or(too_wide)
 }
 
-/// Two's complement.
+/// Interprets the low `bits` bits of `value` as a two's complement integer.
 pub(crate) fn signed(value: BigInt, bits: u64) -> BigInt {
     let modulus = BigInt::from(1) << bits;
     let value = value & (&modulus - 1u32);
@@ -279,7 +281,7 @@ pub(crate) fn signed(value: BigInt, bits: u64) -> BigInt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meter::Counter;
+    use crate::meter::WorkCounter;
 
     fn result(text: &str) -> String {
         let expression = match Expression::parse(text) {
@@ -292,7 +294,7 @@ mod tests {
             _ => None,
         };
         let values: Vec<_> = expression.names().iter().map(value).collect();
-        match expression.evaluate(&values, &mut Work::new(&mut Counter::default())) {
+        match expression.evaluate(&values, &mut Work::new(&mut WorkCounter::default())) {
             Ok(Some(number)) => number.to_decimal().map_or_else(|error| error.to_string(), |number| number.to_string()),
             Ok(None) => "none".to_owned(),
             Err(error) => error.to_string(),
@@ -300,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn arithmetic_is_exact_and_binds_as_usual() {
+    fn arithmetic_is_exact_and_follows_precedence() {
         for (text, expected) in [
             ("1 + 2 * 3 ^ 2", "19"),
             ("-x ^ 2", "-100"),
@@ -317,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_do_what_they_say() {
+    fn evaluates_functions() {
         for (text, expected) in [
             ("abs(-2) + floor(-half) + ceil(-half) + trunc(-1.5)", "0"),
             ("round(half) + round(1.5)", "2"),
@@ -340,7 +342,7 @@ mod tests {
             ("round(1e6 * x ^ half) + (x - 10) ^ 1.5", "3162278"),
             ("round(1e6 * x ^ -0.3)", "501187"),
             ("round(1e6 * atan2(-1, half)) + round(1e6 * sin(x)) + round(1e6 * cos(x))", "-2490242"),
-            // Registers that came as signed numbers.
+            // Registers that were reported as signed numbers.
             ("float(shl(17142, 16) + and(-28836, 65535), 32)", "123.279998779296875"),
             ("float(-1045692416, 32)", "-21.5"),
             ("bit(-32767, 15) + signed(-5, 16) + bits(-1, 4, 4)", "11"),
@@ -350,26 +352,26 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_value_says_so() {
+    fn reports_missing_values_and_invalid_operands() {
         assert_eq!(result("missing + 1"), "none");
-        assert!(result("1 / (x - 10)").contains("a divisor other than 0"));
-        assert!(result("and(half, 1)").contains("a whole number for its bits"));
+        assert!(result("1 / (x - 10)").contains("a nonzero divisor"));
+        assert!(result("and(half, 1)").contains("an integer for a bitwise function"));
         assert!(result("shl(1, -1)").contains("limit"));
         assert!(result("shl(1, 300)").contains("limit"));
         assert!(result("(9e300^8)^8").contains("limit"));
-        assert!(result("x ^ (x * x + 29)").contains("whole number"));
+        assert!(result("x ^ (x * x + 29)").contains("integer exponent"));
         assert!(result("(x - 11) ^ half").contains("above 0"));
         assert!(result("ln(x - 10)").contains("above 0"));
     }
 
     #[test]
-    fn mistakes_are_refused_with_their_place() {
+    fn syntax_errors_include_byte_offset() {
         for (text, at) in
             [("1 +", 3), ("(1", 2), ("nope(1)", 5), ("min(1)", 5), ("x ^ 129", 3), ("1 2", 2), ("", 0), ("0x", 0)]
         {
             assert!(result(text).starts_with(&format!("byte {at} ")), "{text}: {}", result(text));
         }
-        assert!(result(&"-".repeat(17)).contains("16 times"));
+        assert!(result(&"-".repeat(17)).contains("16 levels"));
         assert!(result(&vec!["1"; 65].join("+")).contains("nodes"));
     }
 }

@@ -1,39 +1,43 @@
-//! Exact arithmetic that a mapping may ask for: `(raw - 16384) / 32768 * 2`, `bit(flags, 3) == 1`, `if(x > 127, x - 256, x)`.
+//! Exact arithmetic expressions for mappings, such as `(raw - 16384) / 32768 * 2`, `bit(flags, 3) == 1` or `if(x > 127,
+//! x - 256, x)`.
 //!
 //! ```text
-//!  ||  &&  == != < <= > >=  + -  * / %  unary - !  ^          weakest to strongest; ^ is exact for whole numbers: 10^scale
-//!  abs floor ceil round trunc min max if default              numbers
-//!  degrees                                                    of degrees and minutes: 5230.5 is 52.508...
-//!  ln log10 exp sqrt, ^ with a fraction                       to 60 decimal digits
-//!  and or xor shl shr bit bits signed float                   whole numbers: bit(x, n), bits(x, lowest, count), signed(x, width), float(x, width)
-//!  date(year, month, day, hour, minute, second)               unix seconds, UTC
+//!  ||  &&  == != < <= > >=  + -  * / %  unary - !  ^     by rising precedence; ^ is exact for integer exponents
+//!  abs floor ceil round trunc min max if default         general functions
+//!  degrees                                               degrees and minutes to degrees: 5230.5 becomes 52.508...
+//!  ln log10 exp sqrt sin cos atan2, fractional ^         accurate to 60 decimal digits
+//!  and or xor shl shr                                    bitwise functions on integers
+//!  bit(x, n) bits(x, lowest, count)                      bit extraction
+//!  signed(x, width) float(x, width)                      two's complement and IEEE 754 interpretation
+//!  date(year, month, day, hour, minute, second)          Unix seconds in UTC
 //! ```
 //!
-//! Comparisons give 1 or 0; every other number than 0 is true. A name without value makes the result no value, unless
-//! `default(name, other)` or the side of an `if` that is not taken hides it. Division by zero is [`Error::Inexact`](crate::Error::Inexact).
+//! Comparisons yield 1 or 0, and any nonzero number is true. If a variable has no value, the result has no value,
+//! unless the variable is guarded by `default(name, other)` or is in the branch of an `if` that is not taken. Division
+//! by zero is [`Error::InvalidValue`](crate::Error::InvalidValue).
 pub(crate) mod evaluate;
 mod parse;
 
 use crate::number::Rational;
 
-/// An expression over named numbers.
+/// A parsed expression over named numeric variables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Expression {
-    root: Node,
-    /// Each name once, in the order of first use.
+    root: ExprNode,
+    /// The distinct variable names, in order of first use.
     names: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Node {
+enum ExprNode {
     Number(Rational),
-    /// Position among the names.
+    /// A variable, as an index into [`Expression::names`].
     Name(usize),
-    Negate(Box<Node>),
-    Not(Box<Node>),
-    Power(Box<Node>, Box<Node>),
-    Binary(Operator, Box<Node>, Box<Node>),
-    Call(Function, Vec<Node>),
+    Negate(Box<ExprNode>),
+    Not(Box<ExprNode>),
+    Power(Box<ExprNode>, Box<ExprNode>),
+    Binary(Operator, Box<ExprNode>, Box<ExprNode>),
+    Call(Function, Vec<ExprNode>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +88,7 @@ enum Function {
     Degrees,
 }
 
-/// Name, function, number of arguments.
+/// The built-in functions: name, function and number of arguments.
 const FUNCTIONS: [(&str, Function, usize); 27] = [
     ("abs", Function::Abs, 1),
     ("floor", Function::Floor, 1),
@@ -116,7 +120,7 @@ const FUNCTIONS: [(&str, Function, usize); 27] = [
 ];
 
 impl Expression {
-    /// Names that it needs.
+    /// Returns the names of the expression's variables.
     pub(crate) fn names(&self) -> &[String] {
         &self.names
     }

@@ -1,7 +1,7 @@
-//! Text to nodes, by precedence.
+//! A recursive descent parser for expressions.
 use super::{
-    Expression, FUNCTIONS, Node, Operator,
-    evaluate::{is_whole, whole_power},
+    ExprNode, Expression, FUNCTIONS, Operator,
+    evaluate::{integer_exponent, is_integer},
 };
 use crate::{
     limits::{CONSTANT_BITS_MAX, DEPTH_MAX, EXPRESSION_NODES_MAX, POWER_MAX, SELECTOR_BYTES_MAX},
@@ -9,7 +9,7 @@ use crate::{
 };
 use num_bigint::BigInt;
 
-/// Operators from the weakest; longer ones before their prefixes.
+/// The binary operators, from lowest to highest precedence. Each operator is listed before any prefix of it.
 const LEVELS: [&[(&str, Operator)]; 5] = [
     &[("||", Operator::Or)],
     &[("&&", Operator::And)],
@@ -26,15 +26,15 @@ const LEVELS: [&[(&str, Operator)]; 5] = [
 ];
 
 impl Expression {
-    /// Reads an expression.
+    /// Parses an expression.
     ///
     /// # Errors
-    /// What is wrong, with the byte.
+    /// Returns a message that describes the syntax error and its byte offset.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.len() > SELECTOR_BYTES_MAX {
-            return Err(format!("an expression has at most {SELECTOR_BYTES_MAX} bytes"));
+            return Err(format!("expression is longer than {SELECTOR_BYTES_MAX} bytes"));
         }
-        let mut parser = Parser { text, at: 0, names: Vec::new(), nodes: 0 };
+        let mut parser = ExpressionParser { text, at: 0, names: Vec::new(), nodes: 0 };
         let root = parser.binary(0, 0)?;
         match parser.peek() {
             None => Ok(Self { root, names: parser.names }),
@@ -43,7 +43,8 @@ impl Expression {
     }
 }
 
-/// Operators of other languages; longer ones before their prefixes.
+/// Operators from other languages and their equivalents here, for error hints. Each operator is listed before any
+/// prefix of it.
 const FOREIGN: [(&str, &str); 8] = [
     ("**", "x^y"),
     ("<<", "shl(x, n)"),
@@ -55,15 +56,15 @@ const FOREIGN: [(&str, &str); 8] = [
     ("=", "=="),
 ];
 
-struct Parser<'a> {
+struct ExpressionParser<'a> {
     text: &'a str,
     at: usize,
     names: Vec<String>,
     nodes: usize,
 }
 
-impl<'a> Parser<'a> {
-    fn binary(&mut self, level: usize, depth: usize) -> Result<Node, String> {
+impl<'a> ExpressionParser<'a> {
+    fn binary(&mut self, level: usize, depth: usize) -> Result<ExprNode, String> {
         let Some(operators) = LEVELS.get(level) else { return self.unary(depth) };
         let tighter = level.saturating_add(1);
         let mut left = self.binary(tighter, depth)?;
@@ -74,22 +75,22 @@ impl<'a> Parser<'a> {
             self.at = self.at.saturating_add(text.len());
             self.count()?;
             let right = self.binary(tighter, depth)?;
-            left = Node::Binary(*operator, Box::new(left), Box::new(right));
+            left = ExprNode::Binary(*operator, Box::new(left), Box::new(right));
         }
     }
 
-    fn unary(&mut self, depth: usize) -> Result<Node, String> {
+    fn unary(&mut self, depth: usize) -> Result<ExprNode, String> {
         let depth = depth.saturating_add(1);
         if depth > DEPTH_MAX {
-            return Err(self.error("expressions nest at most 16 times"));
+            return Err(self.error("expressions may be nested at most 16 levels deep"));
         }
         if self.take("-") {
             self.count()?;
-            return Ok(Node::Negate(Box::new(self.unary(depth)?)));
+            return Ok(ExprNode::Negate(Box::new(self.unary(depth)?)));
         }
         if self.take("!") {
             self.count()?;
-            return Ok(Node::Not(Box::new(self.unary(depth)?)));
+            return Ok(ExprNode::Not(Box::new(self.unary(depth)?)));
         }
         let base = self.primary(depth)?;
         if !self.take("^") {
@@ -98,17 +99,17 @@ impl<'a> Parser<'a> {
         self.count()?;
         let at = self.at;
         let power = self.unary(depth)?;
-        if let Node::Number(number) = &power
-            && is_whole(number)
-            && whole_power(number).is_none()
+        if let ExprNode::Number(number) = &power
+            && is_integer(number)
+            && integer_exponent(number).is_none()
         {
             self.at = at;
-            return Err(self.error(&format!("a power is at most {POWER_MAX}")));
+            return Err(self.error(&format!("exponent must be at most {POWER_MAX}")));
         }
-        Ok(Node::Power(Box::new(base), Box::new(power)))
+        Ok(ExprNode::Power(Box::new(base), Box::new(power)))
     }
 
-    fn primary(&mut self, depth: usize) -> Result<Node, String> {
+    fn primary(&mut self, depth: usize) -> Result<ExprNode, String> {
         self.count()?;
         match self.peek() {
             Some('(') => {
@@ -123,16 +124,16 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Decimal, or hexadecimal after `0x`.
-    fn number(&mut self) -> Result<Node, String> {
+    /// Parses a decimal number or a `0x`-prefixed hexadecimal integer.
+    fn number(&mut self) -> Result<ExprNode, String> {
         let rest = self.rest();
         if let Some(digits) = rest.strip_prefix("0x") {
             let end = digits.find(|c: char| !c.is_ascii_hexdigit()).unwrap_or(digits.len());
             let digits = digits.get(..end).unwrap_or_default();
             let number = BigInt::parse_bytes(digits.as_bytes(), 16).filter(|_| digits.len() <= 64);
-            let number = number.ok_or_else(|| self.error("up to 64 hexadecimal digits must stand here"))?;
+            let number = number.ok_or_else(|| self.error("expected 1 to 64 hexadecimal digits"))?;
             self.at = self.at.saturating_add(end).saturating_add(2);
-            return Ok(Node::Number(Rational::from(number)));
+            return Ok(ExprNode::Number(Rational::from(number)));
         }
         let mut before = ' ';
         let is_part = |c: char| {
@@ -145,26 +146,26 @@ impl<'a> Parser<'a> {
         let text = self.word(is_part);
         match Rational::parse(text) {
             Ok(number) if number.bits() > CONSTANT_BITS_MAX => {
-                Err(self.error(&format!("a number is beyond the limit of {CONSTANT_BITS_MAX} bits")))
+                Err(self.error(&format!("number exceeds the limit of {CONSTANT_BITS_MAX} bits")))
             }
-            Ok(number) => Ok(Node::Number(number)),
+            Ok(number) => Ok(ExprNode::Number(number)),
             Err(error) => Err(self.error(&error.to_string())),
         }
     }
 
-    fn name_or_call(&mut self, depth: usize) -> Result<Node, String> {
+    fn name_or_call(&mut self, depth: usize) -> Result<ExprNode, String> {
         let name = self.word(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.'));
         if !self.take("(") {
             let position = self.names.iter().position(|known| known == name).unwrap_or(self.names.len());
             if position == self.names.len() {
                 self.names.push(name.to_owned());
             }
-            return Ok(Node::Name(position));
+            return Ok(ExprNode::Name(position));
         }
         let function = FUNCTIONS.iter().find(|(known, ..)| *known == name);
         let (_, function, count) = function.ok_or_else(|| {
             let known: Vec<_> = FUNCTIONS.iter().map(|(name, ..)| *name).collect();
-            self.error(&format!("{name} is not a function; there are {}, and x^y", known.join(", ")))
+            self.error(&format!("unknown function {name}; available functions: {}, and x^y", known.join(", ")))
         })?;
         let mut arguments = Vec::with_capacity(*count);
         for position in 0..*count {
@@ -174,13 +175,13 @@ impl<'a> Parser<'a> {
             arguments.push(self.binary(0, depth)?);
         }
         self.expect(")")?;
-        Ok(Node::Call(*function, arguments))
+        Ok(ExprNode::Call(*function, arguments))
     }
 
     fn count(&mut self) -> Result<(), String> {
         self.nodes = self.nodes.saturating_add(1);
         if self.nodes > EXPRESSION_NODES_MAX {
-            return Err(format!("an expression has at most {EXPRESSION_NODES_MAX} nodes"));
+            return Err(format!("expression has more than {EXPRESSION_NODES_MAX} nodes"));
         }
         Ok(())
     }
@@ -196,7 +197,7 @@ impl<'a> Parser<'a> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// The next character that is not white space.
+    /// Skips whitespace and returns the next character.
     fn peek(&mut self) -> Option<char> {
         let rest = self.rest();
         let trimmed = rest.trim_start();
@@ -214,16 +215,17 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, text: &str) -> Result<(), String> {
-        if self.take(text) { Ok(()) } else { Err(self.error(&format!("{text} must stand here"))) }
+        if self.take(text) { Ok(()) } else { Err(self.error(&format!("expected `{text}`"))) }
     }
 
-    /// What is missing here, and what other languages' operators are called.
+    /// Formats an "expected" error, with a hint if the input uses an operator from another language.
     fn expected(&self, what: &str) -> String {
-        // The first of two signs may have been an operator.
+        // The first character of a two-character operator such as `**` may already have been consumed.
         let around = self.text.get(self.at.saturating_sub(1)..).unwrap_or_default();
-        let foreign = FOREIGN.iter().find(|(sign, _)| around.starts_with(sign) || self.rest().starts_with(sign));
-        let hint = foreign.map_or(String::new(), |(sign, own)| format!("; for {sign} there is {own}"));
-        self.error(&format!("{what} must stand here{hint}"))
+        let foreign = FOREIGN.iter().find(|(symbol, _)| around.starts_with(symbol) || self.rest().starts_with(symbol));
+        let hint =
+            foreign.map_or(String::new(), |(symbol, replacement)| format!("; instead of {symbol}, use {replacement}"));
+        self.error(&format!("expected {what}{hint}"))
     }
 
     fn error(&self, reason: &str) -> String {

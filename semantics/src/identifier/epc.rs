@@ -1,91 +1,92 @@
-//! EPCs as they are in RFID tags: the binary forms of EPC Tag Data Standard 2.0, section 14.6, with serial numbers as numbers (96 bits)
-//! and as text (up to 212 bits).
+//! Decodes the binary EPC encodings of RFID tags (EPC Tag Data Standard 2.0, section 14.6), with numeric serial numbers
+//! (96 bits) or alphanumeric ones (up to 212 bits).
 //!
 //! ```text
-//!  bits  8       3       3          20 to 40        the rest of a fixed sum   number, or 7 bits a character
-//!        header  filter  partition  company prefix  reference                 serial number
+//!  bits  8       3       3          20 to 40        rest of a fixed total   integer, or 7 bits per character
+//!        header  filter  partition  company prefix  reference               serial number
 //! ```
 use super::gs1;
 use alloy_primitives::hex;
 
-/// A binary form.
-struct Form {
+/// A binary EPC coding scheme.
+struct EpcScheme {
     header: u8,
-    /// Name in URNs.
+    /// The scheme's name in URNs.
     scheme: &'static str,
-    /// Bits of company prefix and reference together.
+    /// The combined width of the company prefix and the reference, in bits.
     bits: usize,
-    /// Digits of both together; 0: the reference is a plain number, or text.
+    /// The combined number of digits in the company prefix and the reference. 0 means that the reference is an unpadded
+    /// number or a string.
     digits: usize,
     serial: Serial,
 }
 
-/// What follows the reference.
+/// The encoding of the serial number that follows the reference.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Serial {
     None,
-    /// A number of so many bits.
+    /// An integer of the given width in bits.
     Number(usize),
-    /// Digits behind a 1 that keeps zeros in front of them.
+    /// An integer of the given width whose decimal digits are prefixed with a 1 to preserve leading zeros.
     Digits(usize),
-    /// So many characters of 7 bits, ended by a zero.
+    /// A zero-padded string of the given number of 7-bit characters.
     Text(usize),
-    /// The reference itself is text.
+    /// No serial number. The reference itself is a string.
     Reference,
 }
 
-const fn form(header: u8, scheme: &'static str, bits: usize, digits: usize, serial: Serial) -> Form {
-    Form { header, scheme, bits, digits, serial }
+const fn coding(header: u8, scheme: &'static str, bits: usize, digits: usize, serial: Serial) -> EpcScheme {
+    EpcScheme { header, scheme, bits, digits, serial }
 }
 
-const FORMS: [Form; 17] = [
-    form(0x2c, "gdti", 41, 12, Serial::Number(41)),
-    form(0x2d, "gsrn", 58, 17, Serial::None),
-    form(0x2e, "gsrnp", 58, 17, Serial::None),
-    form(0x30, "sgtin", 44, 13, Serial::Number(38)),
-    form(0x31, "sscc", 58, 17, Serial::None),
-    form(0x32, "sgln", 41, 12, Serial::Number(41)),
-    form(0x33, "grai", 44, 12, Serial::Number(38)),
-    form(0x34, "giai", 82, 0, Serial::None),
-    form(0x36, "sgtin", 44, 13, Serial::Text(20)),
-    form(0x37, "grai", 44, 12, Serial::Text(16)),
-    form(0x38, "giai", 188, 0, Serial::Reference),
-    form(0x39, "sgln", 41, 12, Serial::Text(20)),
-    form(0x3c, "cpi", 51, 0, Serial::Number(31)),
-    form(0x3e, "gdti", 41, 12, Serial::Text(17)),
-    form(0x3f, "sgcn", 41, 12, Serial::Digits(41)),
-    form(0x40, "itip", 44, 13, Serial::Number(38)),
-    form(0x41, "itip", 44, 13, Serial::Text(20)),
+const SCHEMES: [EpcScheme; 17] = [
+    coding(0x2c, "gdti", 41, 12, Serial::Number(41)),
+    coding(0x2d, "gsrn", 58, 17, Serial::None),
+    coding(0x2e, "gsrnp", 58, 17, Serial::None),
+    coding(0x30, "sgtin", 44, 13, Serial::Number(38)),
+    coding(0x31, "sscc", 58, 17, Serial::None),
+    coding(0x32, "sgln", 41, 12, Serial::Number(41)),
+    coding(0x33, "grai", 44, 12, Serial::Number(38)),
+    coding(0x34, "giai", 82, 0, Serial::None),
+    coding(0x36, "sgtin", 44, 13, Serial::Text(20)),
+    coding(0x37, "grai", 44, 12, Serial::Text(16)),
+    coding(0x38, "giai", 188, 0, Serial::Reference),
+    coding(0x39, "sgln", 41, 12, Serial::Text(20)),
+    coding(0x3c, "cpi", 51, 0, Serial::Number(31)),
+    coding(0x3e, "gdti", 41, 12, Serial::Text(17)),
+    coding(0x3f, "sgcn", 41, 12, Serial::Digits(41)),
+    coding(0x40, "itip", 44, 13, Serial::Number(38)),
+    coding(0x41, "itip", 44, 13, Serial::Text(20)),
 ];
 
-/// Bits and digits of the company prefix, by partition.
+/// The width of the company prefix in bits and in digits, indexed by partition value.
 const PARTITIONS: [(usize, usize); 7] = [(40, 12), (37, 11), (34, 10), (30, 9), (27, 8), (24, 7), (20, 6)];
-/// General identifiers, which are no keys of GS1: manager, class, serial number.
+/// The header of a General Identifier (manager, class and serial number), which is not a GS1 key.
 const GENERAL: u8 = 0x35;
 
-/// The one name of what a tag holds, as a Digital Link; none for other forms, and for numbers that do not fit their digits. Bits behind a
-/// form are padding: readers give whole words.
+/// Returns the canonical identifier of a tag, which is a Digital Link for GS1 keys. Returns `None` if the scheme is
+/// unsupported or a number has too many digits. Trailing bits are ignored, because readers pad tags to whole words.
 pub(crate) fn name(tag: &[u8]) -> Option<String> {
-    let mut bits = Bits { tag, at: 0 };
+    let mut bits = TagBitReader { tag, at: 0 };
     let header = u8::try_from(bits.number(8)?).ok()?;
     if header == GENERAL {
         return Some(format!("urn:epc:id:gid:{}.{}.{}", bits.number(28)?, bits.number(24)?, bits.number(36)?));
     }
-    let form = FORMS.iter().find(|form| form.header == header)?;
+    let coding = SCHEMES.iter().find(|coding| coding.header == header)?;
     bits.number(3)?;
     let (prefix_bits, prefix_digits) = *PARTITIONS.get(usize::try_from(bits.number(3)?).ok()?)?;
     let prefix = padded(bits.number(prefix_bits)?, prefix_digits)?;
-    let left = form.bits.saturating_sub(prefix_bits);
-    let mut urn = format!("id:{}:{prefix}.", form.scheme);
-    urn.push_str(&match (form.serial, form.digits) {
+    let left = coding.bits.saturating_sub(prefix_bits);
+    let mut urn = format!("id:{}:{prefix}.", coding.scheme);
+    urn.push_str(&match (coding.serial, coding.digits) {
         (Serial::Reference, _) => bits.text(left / 7)?,
         (_, 0) => bits.number(left)?.to_string(),
         (_, digits) => padded(bits.number(left)?, digits.saturating_sub(prefix_digits))?,
     });
-    if form.scheme == "itip" {
+    if coding.scheme == "itip" {
         urn.push_str(&format!(".{:02}.{:02}", bits.number(7)?, bits.number(7)?));
     }
-    match form.serial {
+    match coding.serial {
         Serial::None | Serial::Reference => {}
         Serial::Number(count) => urn.push_str(&format!(".{}", bits.number(count)?)),
         Serial::Digits(count) => urn.push_str(&format!(".{}", bits.number(count)?.to_string().strip_prefix('1')?)),
@@ -94,18 +95,18 @@ pub(crate) fn name(tag: &[u8]) -> Option<String> {
     gs1::urn(&urn).as_ref().and_then(gs1::link)
 }
 
-/// Bits of a tag from hexadecimal digits, whose number may be odd.
+/// Decodes a tag from hexadecimal digits. An odd number of digits is padded with a trailing zero.
 pub(crate) fn bits(digits: &str) -> Option<Vec<u8>> {
     hex::decode(if digits.len().is_multiple_of(2) { digits.to_owned() } else { format!("{digits}0") }).ok()
 }
 
-/// Bits of a tag, the highest of each byte first.
-struct Bits<'t> {
+/// A reader for the bits of a tag, most significant bit first.
+struct TagBitReader<'t> {
     tag: &'t [u8],
     at: usize,
 }
 
-impl Bits<'_> {
+impl TagBitReader<'_> {
     fn number(&mut self, count: usize) -> Option<u128> {
         let mut number = 0u128;
         for _ in 0..count {
@@ -117,7 +118,7 @@ impl Bits<'_> {
         Some(number)
     }
 
-    /// Characters up to the zeros that fill the rest, percent-encoded as in URNs.
+    /// Reads a zero-padded string of `count` 7-bit characters and percent-encodes it for a URN.
     fn text(&mut self, count: usize) -> Option<String> {
         let codes: Option<Vec<_>> = (0..count).map(|_| u8::try_from(self.number(7)?).ok().map(char::from)).collect();
         let text: String = codes?.into_iter().collect();
@@ -126,7 +127,7 @@ impl Bits<'_> {
     }
 }
 
-/// Exactly so many digits; none if the number has more.
+/// Zero-pads `number` to exactly `digits` digits. Returns `None` if it is longer.
 fn padded(number: u128, digits: usize) -> Option<String> {
     let text = if digits == 0 && number == 0 { String::new() } else { format!("{number:0>digits$}") };
     (text.len() == digits).then_some(text)
@@ -137,9 +138,9 @@ mod tests {
     use super::*;
     use crate::identifier::canonical;
 
-    /// Tags as epcpy 0.1.8 writes them.
+    /// The tags were encoded by epcpy 0.1.8.
     #[test]
-    fn a_tag_is_the_item_that_its_urn_names() {
+    fn tags_and_urns_have_same_canonical_form() {
         for (tag, urn) in [
             ("30364433400D1EC00000007B", "urn:epc:id:sgtin:9506000.013435.123"),
             ("313644334042F69715000000", "urn:epc:id:sscc:9506000.1123456789"),

@@ -1,48 +1,55 @@
-//! GS1 keys: EPC URNs (EPC Tag Data Standard 2.0, section 6), Digital Links (GS1 Digital Link URI syntax 1.4) and element strings with
-//! parentheses (GS1 General Specifications, section 7.8), all as canonical Digital Links.
-use super::{device::after, epc};
+//! Converts GS1 keys to canonical Digital Links.
+//!
+//! The inputs are EPC URNs (EPC Tag Data Standard 2.0, section 6), Digital Links (GS1 Digital Link URI syntax 1.4) and
+//! element strings (GS1 General Specifications, section 7.8).
+use super::{device::strip_prefix_ignore_case, epc};
 
-/// A key and what follows it, by application identifiers.
-pub(crate) struct Key<'t> {
-    /// Application identifier, value.
+/// A primary GS1 key and its qualifiers.
+pub(crate) struct Gs1Key<'t> {
+    /// The application identifier and value of the primary key.
     pub(crate) primary: (&'t str, String),
     pub(crate) qualifiers: Vec<(&'t str, String)>,
 }
 
-/// How a primary key is built.
-struct Form {
+/// The format of a primary key.
+struct KeyFormat {
     identifier: &'static str,
-    /// Digits up to and with the check digit; 0: there is none, and the value has any length.
+    /// The number of digits, including the check digit. 0 means that the key has no check digit and no fixed length.
     digits: usize,
-    /// Whether more may follow the check digit.
+    /// Whether a serial component may follow the check digit.
     serial: bool,
-    /// Qualifiers that tell one thing from another, the strongest first.
+    /// The application identifiers of the key's qualifiers, most specific first.
     qualifiers: &'static [&'static str],
 }
 
-const fn form(identifier: &'static str, digits: usize, serial: bool, qualifiers: &'static [&'static str]) -> Form {
-    Form { identifier, digits, serial, qualifiers }
+const fn key_format(
+    identifier: &'static str,
+    digits: usize,
+    serial: bool,
+    qualifiers: &'static [&'static str],
+) -> KeyFormat {
+    KeyFormat { identifier, digits, serial, qualifiers }
 }
 
-const FORMS: [Form; 15] = [
-    form("00", 18, false, &[]),
-    form("01", 14, false, &["21", "235", "10", "22"]),
-    form("253", 13, true, &[]),
-    form("255", 13, true, &[]),
-    form("401", 0, false, &[]),
-    form("402", 17, false, &[]),
-    form("414", 13, false, &["254"]),
-    form("417", 13, false, &[]),
-    form("8003", 14, true, &[]),
-    form("8004", 0, false, &[]),
-    form("8006", 14, true, &["21"]),
-    form("8010", 0, false, &["8011"]),
-    form("8013", 0, false, &[]),
-    form("8017", 18, false, &[]),
-    form("8018", 18, false, &[]),
+const KEY_FORMATS: [KeyFormat; 15] = [
+    key_format("00", 18, false, &[]),
+    key_format("01", 14, false, &["21", "235", "10", "22"]),
+    key_format("253", 13, true, &[]),
+    key_format("255", 13, true, &[]),
+    key_format("401", 0, false, &[]),
+    key_format("402", 17, false, &[]),
+    key_format("414", 13, false, &["254"]),
+    key_format("417", 13, false, &[]),
+    key_format("8003", 14, true, &[]),
+    key_format("8004", 0, false, &[]),
+    key_format("8006", 14, true, &["21"]),
+    key_format("8010", 0, false, &["8011"]),
+    key_format("8013", 0, false, &[]),
+    key_format("8017", 18, false, &[]),
+    key_format("8018", 18, false, &[]),
 ];
 
-/// Names that the first edition of Digital Link had for application identifiers.
+/// The short names that the first edition of Digital Link allowed for application identifiers.
 const NAMES: [(&str, &str); 8] = [
     ("gtin", "01"),
     ("ser", "21"),
@@ -56,55 +63,59 @@ const NAMES: [(&str, &str); 8] = [
 
 const RESOLVER: &str = "https://id.gs1.org";
 
-/// What scanners put before the data of a GS1 barcode (ISO/IEC 15424): GS1-128, DataBar, DataMatrix, QR and DotCode.
+/// The symbology identifiers (ISO/IEC 15424) that scanners prepend to GS1 data: GS1-128, DataBar, DataMatrix, QR and
+/// DotCode.
 const SYMBOLOGIES: [&str; 5] = ["]C1", "]e0", "]d2", "]Q3", "]J1"];
-/// The same of barcodes that hold a GTIN and nothing else: EAN-13, EAN-8, ITF-14.
+/// The symbology identifiers of barcodes that hold only a GTIN: EAN-13, EAN-8 and ITF-14.
 const RETAIL: [&str; 3] = ["]E0", "]E4", "]I1"];
-/// Ends a value whose length is not fixed (FNC1).
+/// The character that terminates a variable-length value (FNC1).
 const SEPARATOR: char = '\u{1d}';
 
 pub(super) fn canonical(text: &str) -> Option<String> {
-    if let Some(rest) = after(text, "urn:epc:raw:") {
+    if let Some(rest) = strip_prefix_ignore_case(text, "urn:epc:raw:") {
         let (_, digits) = rest.split_once(".x")?;
         return epc::name(&epc::bits(digits)?);
     }
-    if let Some(rest) = after(text, "urn:epc:") {
-        // Only links and labels may leave out zeros in front.
+    if let Some(rest) = strip_prefix_ignore_case(text, "urn:epc:") {
+        // Only Digital Links and barcodes may omit a GTIN's leading zeros.
         return urn(rest).filter(|key| key.primary.0 != "01" || key.primary.1.len() == 14).as_ref().and_then(link);
     }
-    if let Some(rest) = after(text, "https://").or_else(|| after(text, "http://")) {
+    if let Some(rest) = strip_prefix_ignore_case(text, "https://").or_else(|| strip_prefix_ignore_case(text, "http://"))
+    {
         return digital_link(rest);
     }
-    if let Some(rest) = SYMBOLOGIES.iter().find_map(|mark| text.strip_prefix(mark)) {
+    if let Some(rest) = SYMBOLOGIES.iter().find_map(|symbology| text.strip_prefix(symbology)) {
         return scanned(rest).as_ref().and_then(link);
     }
-    if let Some(digits) = RETAIL.iter().find_map(|mark| text.strip_prefix(mark)) {
-        return link(&Key { primary: ("01", digits.to_owned()), qualifiers: Vec::new() });
+    if let Some(digits) = RETAIL.iter().find_map(|symbology| text.strip_prefix(symbology)) {
+        return link(&Gs1Key { primary: ("01", digits.to_owned()), qualifiers: Vec::new() });
     }
     if text.starts_with('(') { element_string(text).as_ref().and_then(link) } else { None }
 }
 
-/// What a scanner reads, with or without the mark of its kind: element strings, Digital Links, and the digits of a GTIN.
+/// Returns the canonical Digital Link for scanner output, with or without a symbology identifier. The input may be an
+/// element string, a Digital Link or a bare GTIN.
 pub(crate) fn barcode(text: &str) -> Option<String> {
     let text = text.trim_matches(char::is_whitespace);
     let gtin = || {
-        matches!(text.len(), 8 | 12 | 13 | 14).then(|| Key { primary: ("01", text.to_owned()), qualifiers: Vec::new() })
+        matches!(text.len(), 8 | 12 | 13 | 14)
+            .then(|| Gs1Key { primary: ("01", text.to_owned()), qualifiers: Vec::new() })
     };
     canonical(text)
         .or_else(|| gtin().as_ref().and_then(link))
         .or_else(|| scanned(text.trim_start_matches(SEPARATOR)).as_ref().and_then(link))
 }
 
-/// The canonical Digital Link of a key; none if the key is not well-formed.
-pub(crate) fn link(key: &Key<'_>) -> Option<String> {
+/// Returns the canonical Digital Link of a key, or `None` if the key is malformed.
+pub(crate) fn link(key: &Gs1Key<'_>) -> Option<String> {
     let (identifier, value) = &key.primary;
-    let form = FORMS.iter().find(|form| form.identifier == *identifier)?;
+    let key_format = KEY_FORMATS.iter().find(|key_format| key_format.identifier == *identifier)?;
     let value =
         if *identifier == "01" && matches!(value.len(), 8 | 12 | 13) { format!("{value:0>14}") } else { value.clone() };
-    if form.digits > 0 {
-        let (number, serial) = value.split_at_checked(form.digits)?;
-        let (body, check) = number.split_at_checked(form.digits.saturating_sub(1))?;
-        if check_digit(body)? != check || !(serial.is_empty() || form.serial) {
+    if key_format.digits > 0 {
+        let (number, serial) = value.split_at_checked(key_format.digits)?;
+        let (body, check) = number.split_at_checked(key_format.digits.saturating_sub(1))?;
+        if check_digit(body)? != check || !(serial.is_empty() || key_format.serial) {
             return None;
         }
     }
@@ -113,8 +124,8 @@ pub(crate) fn link(key: &Key<'_>) -> Option<String> {
     }
     let mut link = format!("{RESOLVER}/{identifier}/{}", encode(&value));
     let given = |wanted: &&&str| key.qualifiers.iter().find(|(name, _)| *name == **wanted);
-    // A serial number tells items apart by itself; its lot and variant add nothing.
-    if let Some((name, value)) = form.qualifiers.iter().find_map(|wanted| given(&wanted))
+    // Keep only the most specific qualifier. A serial number identifies an item without its lot or variant.
+    if let Some((name, value)) = key_format.qualifiers.iter().find_map(|wanted| given(&wanted))
         && !(*name == "254" && value == "0")
     {
         link.push_str(&format!("/{name}/{}", encode(value)));
@@ -122,24 +133,24 @@ pub(crate) fn link(key: &Key<'_>) -> Option<String> {
     Some(link)
 }
 
-/// `id:sgtin:prefix.reference.serial` and its kin.
-pub(super) fn urn(text: &str) -> Option<Key<'static>> {
+/// Parses the part of an EPC URN after `urn:epc:`, such as `id:sgtin:prefix.reference.serial`.
+pub(super) fn urn(text: &str) -> Option<Gs1Key<'static>> {
     let (class, rest) = text.split_once(':')?;
     let (scheme, body) = rest.split_once(':')?;
     if class == "tag" {
-        // `tag:sgtin-96:1.prefix.reference.serial`: how it is in the tag, and a filter, say nothing about the item.
+        // In `tag:sgtin-96:1.prefix.reference.serial`, the tag size and the filter value do not identify the item.
         let (scheme, (_, body)) = (scheme.split('-').next()?, body.split_once('.')?);
         return urn(&format!("id:{scheme}:{body}"));
     }
-    // A serial number may have points of its own.
+    // A serial number may itself contain dots.
     let count = match scheme {
         "sscc" | "pgln" | "giai" | "gsrn" | "gsrnp" | "ginc" | "gsin" => 2,
         "itip" => 5,
         _ => 3,
     };
     let parts: Vec<&str> = body.splitn(count, '.').collect();
-    let key = |identifier, value, qualifiers| Some(Key { primary: (identifier, value), qualifiers });
-    // The first digit of a reference goes before the company's prefix.
+    let key = |identifier, value, qualifiers| Some(Gs1Key { primary: (identifier, value), qualifiers });
+    // The first digit of the reference moves in front of the company prefix.
     let leading = |prefix: &str, reference: &str| {
         let (indicator, reference) = reference.split_at_checked(1)?;
         with_check(&format!("{indicator}{prefix}{reference}"))
@@ -153,8 +164,8 @@ pub(super) fn urn(text: &str) -> Option<Key<'static>> {
             key("8006", leading(prefix, item)? + piece + total, vec![("21", decode(serial)?)])
         }
         ("id", "sscc", [prefix, reference]) => key("00", leading(prefix, reference)?, Vec::new()),
-        ("id", "sgln", [prefix, place, extension]) => {
-            key("414", with_check(&format!("{prefix}{place}"))?, vec![("254", decode(extension)?)])
+        ("id", "sgln", [prefix, location, extension]) => {
+            key("414", with_check(&format!("{prefix}{location}"))?, vec![("254", decode(extension)?)])
         }
         ("id", "pgln", [prefix, party]) => key("417", with_check(&format!("{prefix}{party}"))?, Vec::new()),
         ("id", "grai", [prefix, kind, serial]) => {
@@ -178,7 +189,8 @@ pub(super) fn urn(text: &str) -> Option<Key<'static>> {
     }
 }
 
-/// `host/.../01/09506000134352/21/123?...`: on any host where a check digit shows that it is one.
+/// Normalizes a Digital Link such as `host/.../01/09506000134352/21/123?...`. Keys with a check digit are accepted on
+/// any host, and other keys only on `id.gs1.org`.
 fn digital_link(text: &str) -> Option<String> {
     let path = text.split(['?', '#']).next()?.trim_end_matches('/');
     let mut segments = path.split('/');
@@ -186,12 +198,12 @@ fn digital_link(text: &str) -> Option<String> {
     let segments: Vec<&str> = segments.collect();
     let identifier = |segment: &str| {
         let named = NAMES.iter().find(|(name, _)| *name == segment).map(|(_, identifier)| *identifier);
-        named.or_else(|| FORMS.iter().map(|form| form.identifier).find(|known| *known == segment))
+        named.or_else(|| KEY_FORMATS.iter().map(|key_format| key_format.identifier).find(|known| *known == segment))
     };
     let (position, primary) =
         segments.iter().enumerate().find_map(|(position, segment)| Some((position, identifier(segment)?)))?;
-    let form = FORMS.iter().find(|form| form.identifier == primary)?;
-    if form.digits == 0 && !at_resolver {
+    let key_format = KEY_FORMATS.iter().find(|key_format| key_format.identifier == primary)?;
+    if key_format.digits == 0 && !at_resolver {
         return None;
     }
     let mut pairs = segments.get(position.saturating_add(1)..)?.iter();
@@ -201,11 +213,11 @@ fn digital_link(text: &str) -> Option<String> {
         let name = NAMES.iter().find(|(known, _)| known == name).map_or(*name, |(_, identifier)| *identifier);
         qualifiers.push((name, decode(pairs.next()?)?));
     }
-    link(&Key { primary: (primary, value), qualifiers })
+    link(&Gs1Key { primary: (primary, value), qualifiers })
 }
 
-/// `(01)09506000134352(21)123`.
-fn element_string(text: &str) -> Option<Key<'_>> {
+/// Parses a bracketed element string such as `(01)09506000134352(21)123`.
+fn element_string(text: &str) -> Option<Gs1Key<'_>> {
     let mut pairs = Vec::new();
     for element in text.split('(').skip(1) {
         let (identifier, value) = element.split_once(')')?;
@@ -214,12 +226,12 @@ fn element_string(text: &str) -> Option<Key<'_>> {
         }
         pairs.push((identifier, value.to_owned()));
     }
-    key_of(pairs)
+    key_from_elements(pairs)
 }
 
-/// `010950600013435221123`: identifiers without parentheses, whose digits say how long they and their values are (GS1 General
-/// Specifications, sections 3.2 and 7.8.5).
-fn scanned(mut rest: &str) -> Option<Key<'_>> {
+/// Parses an unbracketed element string such as `010950600013435221123`. The first two digits of each application
+/// identifier determine its length and the length of its value (GS1 General Specifications, sections 3.2 and 7.8.5).
+fn scanned(mut rest: &str) -> Option<Gs1Key<'_>> {
     let mut pairs = Vec::new();
     while !rest.is_empty() {
         let first = rest.get(..2).filter(|first| first.bytes().all(|byte| byte.is_ascii_digit()))?;
@@ -237,25 +249,26 @@ fn scanned(mut rest: &str) -> Option<Key<'_>> {
         };
         let (identifier, value) = rest.split_at_checked(digits)?;
         let length = length.or_else(|| value.find(SEPARATOR)).unwrap_or(value.len());
-        let (value, behind) = value.split_at_checked(length)?;
+        let (value, tail) = value.split_at_checked(length)?;
         pairs.push((identifier, value.to_owned()));
-        rest = behind.strip_prefix(SEPARATOR).unwrap_or(behind);
+        rest = tail.strip_prefix(SEPARATOR).unwrap_or(tail);
     }
-    key_of(pairs)
+    key_from_elements(pairs)
 }
 
-/// The first of the elements that is a key, with the others.
-fn key_of(mut pairs: Vec<(&str, String)>) -> Option<Key<'_>> {
-    let primary = pairs.iter().position(|(name, _)| FORMS.iter().any(|form| form.identifier == *name))?;
+/// Builds a key from elements. The first primary key is used, and the other elements become its qualifiers.
+fn key_from_elements(mut pairs: Vec<(&str, String)>) -> Option<Gs1Key<'_>> {
+    let primary =
+        pairs.iter().position(|(name, _)| KEY_FORMATS.iter().any(|key_format| key_format.identifier == *name))?;
     let primary = pairs.remove(primary);
-    Some(Key { primary, qualifiers: pairs })
+    Some(Gs1Key { primary, qualifiers: pairs })
 }
 
 fn with_check(body: &str) -> Option<String> {
     check_digit(body).map(|check| format!("{body}{check}"))
 }
 
-/// GS1 General Specifications, section 7.9: weights 3 and 1 from the right.
+/// Computes a check digit, using weights of 3 and 1 from the right (GS1 General Specifications, section 7.9).
 fn check_digit(body: &str) -> Option<String> {
     let mut sum = 0u32;
     for (digit, weight) in body.bytes().rev().zip([3u32, 1].into_iter().cycle()) {
@@ -265,7 +278,7 @@ fn check_digit(body: &str) -> Option<String> {
     Some((10u32.saturating_sub(sum % 10) % 10).to_string())
 }
 
-/// Percent-decoded text.
+/// Percent-decodes a string.
 fn decode(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
@@ -280,7 +293,7 @@ fn decode(text: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// All but the unreserved characters of RFC 3986 percent-encoded.
+/// Percent-encodes all but the unreserved characters of RFC 3986.
 pub(super) fn encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {

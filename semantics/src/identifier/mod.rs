@@ -1,29 +1,29 @@
-//! One name for one thing: what partners, scanners and servers spell differently is brought into one form, whose keccak-256
-//! is the subject.
+//! Normalizes identifiers, so that one item has one subject however partners, scanners and servers write it. The
+//! subject is the Keccak-256 hash of the canonical form.
 //!
 //! ```text
 //!  urn:epc:id:sgtin:9506000.013435.123                       ┐
 //!  https://shop.example/01/09506000134352/10/L7/21/123?x=1   ├► https://id.gs1.org/01/09506000134352/21/123
 //!  (01)09506000134352(21)123                                 │
-//!  ]d2010950600013435221123, from a scanner                  ┘
+//!  ]d2010950600013435221123 (scanner output)                 ┘
 //!  urn:dev:mac:00-24-BE-80-4F-F1, 00:24:be:80:4f:f1          ──► urn:dev:mac:0024befffe804ff1
 //!  urn:uuid:F81D4FAE-..., F81D4FAE-...                       ──► urn:uuid:f81d4fae-...
 //! ```
 //!
-//! Only what says by itself what it is changes. A bare number or a bare EUI is text like any other, unless a mapping says
-//! which kind of identifier it is.
+//! Only self-describing identifiers are normalized. A bare number or EUI is treated as an opaque string unless the
+//! mapping specifies its type.
 mod device;
 mod epc;
 mod gs1;
 
-pub(crate) use device::eui_of_server;
-pub(crate) use gs1::{Key, barcode, link};
+pub(crate) use device::parse_server_eui;
+pub(crate) use gs1::{Gs1Key, barcode, link};
 
 use crate::base64;
 use alloy_primitives::{B256, keccak256};
 use std::borrow::Cow;
 
-/// The one form of an identifier; text that is none that is known here stays as it is.
+/// Returns the canonical form of an identifier. Unrecognized strings are returned unchanged.
 pub fn canonical(text: &str) -> Cow<'_, str> {
     match gs1::canonical(text).or_else(|| device::canonical(text)) {
         Some(canonical) => Cow::Owned(canonical),
@@ -31,8 +31,9 @@ pub fn canonical(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// The one name of an EPC as readers write it: bits of the tag in hexadecimal or base64, or a URN.
-pub(crate) fn epc_of_reader(text: &str) -> Option<String> {
+/// Returns the canonical form of an EPC from an RFID reader, given as a URN or as the tag's bits in hexadecimal or
+/// base64.
+pub(crate) fn parse_reader_epc(text: &str) -> Option<String> {
     if text.contains(':') {
         return gs1::canonical(text);
     }
@@ -40,7 +41,7 @@ pub(crate) fn epc_of_reader(text: &str) -> Option<String> {
     epc::name(&epc::bits(&digits).or_else(|| base64::decode(text))?)
 }
 
-/// The subject that an identifier names: keccak-256 of its one form.
+/// Returns the subject of an identifier, which is the Keccak-256 hash of its canonical form.
 pub fn subject(text: &str) -> B256 {
     keccak256(canonical(text).as_bytes())
 }
@@ -50,8 +51,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_spelling_of_an_item_is_one_name() {
-        for (one, others) in [
+    fn normalizes_all_notations() {
+        for (canonical_form, others) in [
             (
                 "https://id.gs1.org/01/09506000134352/21/123",
                 &[
@@ -66,7 +67,7 @@ mod tests {
                     "(01)09506000134352(10)L7(21)123",
                     "]d20109506000134352172612311021\u{1d}21123",
                     "]C1010950600013435221123",
-                    // 208 bits: the serial number as text, and the padding of a reader.
+                    // A 208-bit tag with an alphanumeric serial number and padding from the reader.
                     "urn:epc:raw:208.x36164433400D1ED8B26600000000000000000000000000000000",
                 ][..],
             ),
@@ -118,15 +119,15 @@ mod tests {
                 &["urn:uuid:F81D4FAE-7DEC-11D0-A765-00A0C91E6BF6", "F81D4FAE-7DEC-11D0-A765-00A0C91E6BF6"],
             ),
         ] {
-            assert_eq!(canonical(one), one);
+            assert_eq!(canonical(canonical_form), canonical_form);
             for other in others {
-                assert_eq!(canonical(other), one, "{other}");
+                assert_eq!(canonical(other), canonical_form, "{other}");
             }
         }
     }
 
     #[test]
-    fn scanners_need_no_mark_where_a_mapping_says_that_it_is_a_barcode() {
+    fn barcodes_need_no_symbology_identifier() {
         let item = "https://id.gs1.org/01/09506000134352/21/123";
         for text in [
             "010950600013435221123",
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_are_read_as_readers_write_them() {
+    fn parses_rfid_reader_output() {
         let item = "https://id.gs1.org/01/09506000134352/21/123";
         for text in [
             "30364433400D1EC00000007B",
@@ -158,20 +159,20 @@ mod tests {
             "MDZEM0ANHsAAAAB7",
             "urn:epc:id:sgtin:9506000.013435.123",
         ] {
-            assert_eq!(epc_of_reader(text).as_deref(), Some(item), "{text}");
+            assert_eq!(parse_reader_epc(text).as_deref(), Some(item), "{text}");
         }
-        // An odd count of digits: 198 bits of 52, cut.
-        assert!(epc_of_reader("36164433400D1ED9B2C2BF10000000000000000000000000000").is_some());
-        assert_eq!(epc_of_reader("E28011606000020000000000"), None);
+        // A 198-bit tag written with an odd number of hexadecimal digits.
+        assert!(parse_reader_epc("36164433400D1ED9B2C2BF10000000000000000000000000000").is_some());
+        assert_eq!(parse_reader_epc("E28011606000020000000000"), None);
     }
 
     #[test]
-    fn what_is_no_such_identifier_stays_as_it_is() {
+    fn leaves_unrecognized_identifiers_unchanged() {
         for text in [
             "",
             "A84041FFFF123456",
             "012345678905",
-            // A wrong check digit.
+            // Invalid check digits.
             "https://shop.example/01/09506000134353/21/123",
             "(01)09506000134353",
             "https://shop.example/8004/95213216543219",
@@ -184,7 +185,7 @@ mod tests {
             "12:30",
             "container-7",
             "é:é:é:é:é:é",
-            // No mark of a scanner, a value that is cut off, and no digits.
+            // No symbology identifier, a truncated value, and no digits.
             "010950600013435221123",
             "]C101095060001343",
             "]d2é",

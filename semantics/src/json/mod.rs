@@ -1,13 +1,13 @@
-//! JSON, RFC 8259, with exact numbers; and the tree of values that all self-describing formats are read into.
+//! JSON (RFC 8259) with exact numbers, and the value tree that all self-describing formats decode into.
 //!
-//! What the RFC leaves open: names of an object are unique, or the text is refused; escaped surrogates come in pairs, or it
-//! is refused; numbers have bounded digits and exponents, and no others. Nothing may follow the value but white space.
+//! Where the RFC leaves a choice, the parser is strict. It rejects duplicate keys, unpaired surrogate escapes, and
+//! anything other than whitespace after the value. Numbers are restricted only by the limits on digits and exponents.
 mod reader;
 mod value;
 mod writer;
 
-pub(crate) use reader::parse_of_device;
-pub use reader::{parse, parse_last_name_counts};
+pub(crate) use reader::parse_lenient;
+pub use reader::{parse, parse_allow_duplicates};
 pub use value::Value;
 pub(crate) use writer::quoted;
 pub use writer::write;

@@ -1,93 +1,93 @@
-//! From bytes to values, in one pass.
+//! A single-pass JSON parser.
 use super::Value;
 use crate::{error::Error, number::Decimal};
 use std::collections::BTreeMap;
 
-/// Reads one JSON value. Arrays and objects nest at most `depth_max` times.
+/// Parses one JSON value. Arrays and objects may be nested `depth_max` levels deep.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where the text leaves RFC 8259 or a rule of [this module](super);
-/// [`Error::LimitExceeded`] for nesting and for numbers.
+/// Returns [`Error::MalformedPayload`] if the input violates RFC 8259 or a rule of [this module](super), and
+/// [`Error::LimitExceeded`] if it is nested too deeply or a number is too large.
 pub fn parse(text: &[u8], depth_max: usize) -> Result<Value, Error> {
-    read(text, depth_max, Manner::default())
+    read(text, depth_max, ParseOptions::default())
 }
 
-/// As [`parse`], with what small devices write besides: a byte order mark, zeros of C behind the text, and `NaN`, `inf` and their kin,
-/// which are `null`.
-pub(crate) fn parse_of_device(text: &[u8], depth_max: usize) -> Result<Value, Error> {
-    read(text, depth_max, Manner { of_device: true, last_name_counts: false })
+/// Parses JSON like [`parse`], but tolerates the quirks of embedded devices: a byte order mark, trailing NUL bytes, and
+/// `NaN`, `inf` or `Infinity`, which become `null`.
+pub(crate) fn parse_lenient(text: &[u8], depth_max: usize) -> Result<Value, Error> {
+    read(text, depth_max, ParseOptions { lenient: true, allow_duplicates: false })
 }
 
-/// As [`parse`], but of equal names in an object the last one counts, as in ECMAScript: for formats whose own publishers
-/// write such objects.
+/// Parses JSON like [`parse`], but keeps the last of several duplicate keys, as ECMAScript does. This is for formats
+/// whose official examples contain duplicate keys.
 ///
 /// # Errors
-/// As [`parse`], equal names aside.
-pub fn parse_last_name_counts(text: &[u8], depth_max: usize) -> Result<Value, Error> {
-    read(text, depth_max, Manner { of_device: false, last_name_counts: true })
+/// Returns the same errors as [`parse`], except for duplicate keys.
+pub fn parse_allow_duplicates(text: &[u8], depth_max: usize) -> Result<Value, Error> {
+    read(text, depth_max, ParseOptions { lenient: false, allow_duplicates: true })
 }
 
-/// What is let pass besides RFC 8259.
+/// The deviations from strict parsing that are tolerated.
 #[derive(Debug, Clone, Copy, Default)]
-struct Manner {
-    last_name_counts: bool,
-    of_device: bool,
+struct ParseOptions {
+    allow_duplicates: bool,
+    lenient: bool,
 }
 
-/// What programs write for numbers that are none, without regard to case.
-const NO_NUMBERS: [&str; 3] = ["nan", "infinity", "inf"];
+/// The tokens that programs emit for non-finite numbers. They are matched case-insensitively.
+const NON_FINITE_TOKENS: [&str; 3] = ["nan", "infinity", "inf"];
 
-fn read(text: &[u8], depth_max: usize, manner: Manner) -> Result<Value, Error> {
-    let text = std::str::from_utf8(text).map_err(|error| Error::payload(error.valid_up_to(), "not UTF-8"))?;
-    let mut reader = Reader { text, at: 0, depth_max, manner };
-    if manner.of_device && text.starts_with('\u{feff}') {
+fn read(text: &[u8], depth_max: usize, options: ParseOptions) -> Result<Value, Error> {
+    let text = std::str::from_utf8(text).map_err(|error| Error::payload(error.valid_up_to(), "invalid UTF-8"))?;
+    let mut reader = JsonReader { text, at: 0, depth_max, options };
+    if options.lenient && text.starts_with('\u{feff}') {
         reader.advance('\u{feff}'.len_utf8());
     }
-    reader.white_space();
+    reader.skip_whitespace();
     let value = reader.value(0)?;
-    reader.white_space();
+    reader.skip_whitespace();
     match reader.peek() {
         None => Ok(value),
-        Some(0) if manner.of_device && reader.rest().bytes().all(|byte| byte == 0) => Ok(value),
-        Some(_) => Err(reader.error("text after the value")),
+        Some(0) if options.lenient && reader.rest().bytes().all(|byte| byte == 0) => Ok(value),
+        Some(_) => Err(reader.error("trailing characters after the value")),
     }
 }
 
-struct Reader<'a> {
+struct JsonReader<'a> {
     text: &'a str,
     at: usize,
     depth_max: usize,
-    manner: Manner,
+    options: ParseOptions,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> JsonReader<'a> {
     fn value(&mut self, depth: usize) -> Result<Value, Error> {
-        if self.manner.of_device && self.take_no_number() {
+        if self.options.lenient && self.take_non_finite() {
             return Ok(Value::Null);
         }
         match self.peek() {
-            Some(b'{') => self.object(self.deeper(depth)?),
-            Some(b'[') => self.array(self.deeper(depth)?),
+            Some(b'{') => self.object(self.nested_depth(depth)?),
+            Some(b'[') => self.array(self.nested_depth(depth)?),
             Some(b'"') => self.string().map(Value::Text),
             Some(b't') => self.literal("true", Value::Bool(true)),
             Some(b'f') => self.literal("false", Value::Bool(false)),
             Some(b'n') => self.literal("null", Value::Null),
             Some(b'-' | b'0'..=b'9') => self.number(),
-            Some(_) => Err(self.error("no JSON value")),
-            None => Err(self.error("the text ends early")),
+            Some(_) => Err(self.error("expected a JSON value")),
+            None => Err(self.error("unexpected end of input")),
         }
     }
 
-    fn take_no_number(&mut self) -> bool {
+    fn take_non_finite(&mut self) -> bool {
         let rest = self.rest();
         let unsigned = rest.strip_prefix(['-', '+']).unwrap_or(rest);
         let is = |word: &&&str| unsigned.get(..word.len()).is_some_and(|found| found.eq_ignore_ascii_case(word));
-        let Some(word) = NO_NUMBERS.iter().find(is) else { return false };
+        let Some(word) = NON_FINITE_TOKENS.iter().find(is) else { return false };
         self.advance(rest.len().saturating_sub(unsigned.len()).saturating_add(word.len()));
         true
     }
 
-    fn deeper(&self, depth: usize) -> Result<usize, Error> {
+    fn nested_depth(&self, depth: usize) -> Result<usize, Error> {
         if depth >= self.depth_max {
             return Err(Error::limit("nested values", self.depth_max));
         }
@@ -97,32 +97,32 @@ impl<'a> Reader<'a> {
     fn object(&mut self, depth: usize) -> Result<Value, Error> {
         self.advance(1);
         let mut members = BTreeMap::new();
-        self.white_space();
+        self.skip_whitespace();
         if self.take(b'}') {
             return Ok(Value::Object(members));
         }
         loop {
-            self.white_space();
+            self.skip_whitespace();
             let name_at = self.at;
             if self.peek() != Some(b'"') {
-                return Err(self.error("a name must stand here"));
+                return Err(self.error("expected an object key"));
             }
             let name = self.string()?;
-            self.white_space();
+            self.skip_whitespace();
             if !self.take(b':') {
-                return Err(self.error("a colon must stand here"));
+                return Err(self.error("expected a colon"));
             }
-            self.white_space();
+            self.skip_whitespace();
             let value = self.value(depth)?;
-            if members.insert(name, value).is_some() && !self.manner.last_name_counts {
-                return Err(Error::payload(name_at, "a name stands twice in an object"));
+            if members.insert(name, value).is_some() && !self.options.allow_duplicates {
+                return Err(Error::payload(name_at, "duplicate object key"));
             }
-            self.white_space();
+            self.skip_whitespace();
             if self.take(b'}') {
                 return Ok(Value::Object(members));
             }
             if !self.take(b',') {
-                return Err(self.error("a comma or a closing brace must stand here"));
+                return Err(self.error("expected a comma or a closing brace"));
             }
         }
     }
@@ -130,39 +130,39 @@ impl<'a> Reader<'a> {
     fn array(&mut self, depth: usize) -> Result<Value, Error> {
         self.advance(1);
         let mut elements = Vec::new();
-        self.white_space();
+        self.skip_whitespace();
         if self.take(b']') {
             return Ok(Value::Array(elements));
         }
         loop {
-            self.white_space();
+            self.skip_whitespace();
             elements.push(self.value(depth)?);
-            self.white_space();
+            self.skip_whitespace();
             if self.take(b']') {
                 return Ok(Value::Array(elements));
             }
             if !self.take(b',') {
-                return Err(self.error("a comma or a closing bracket must stand here"));
+                return Err(self.error("expected a comma or a closing bracket"));
             }
         }
     }
 
     fn literal(&mut self, word: &str, value: Value) -> Result<Value, Error> {
         if !self.rest().starts_with(word) {
-            return Err(self.error("no JSON value"));
+            return Err(self.error("expected a JSON value"));
         }
         self.advance(word.len());
         Ok(value)
     }
 
-    /// RFC 8259, section 6: the grammar here, the value by [`Decimal::parse`].
+    /// Checks the number grammar (RFC 8259, section 6) and converts the number with [`Decimal::parse`].
     fn number(&mut self) -> Result<Value, Error> {
         let start = self.at;
         self.take(b'-');
         let whole_at = self.at;
         let whole = self.digits()?;
         if whole > 1 && self.byte(whole_at) == Some(b'0') {
-            return Err(Error::payload(whole_at, "a number has no leading zeros"));
+            return Err(Error::payload(whole_at, "leading zeros are not allowed"));
         }
         if self.take(b'.') {
             self.digits()?;
@@ -180,7 +180,7 @@ impl<'a> Reader<'a> {
     fn digits(&mut self) -> Result<usize, Error> {
         let count = self.rest().bytes().take_while(u8::is_ascii_digit).count();
         if count == 0 {
-            return Err(self.error("a digit must stand here"));
+            return Err(self.error("expected a digit"));
         }
         self.advance(count);
         Ok(count)
@@ -200,8 +200,8 @@ impl<'a> Reader<'a> {
                     return Ok(out);
                 }
                 Some(b'\\') => out.push(self.escape()?),
-                Some(_) => return Err(self.error("a control character is escaped in text")),
-                None => return Err(self.error("text is not closed")),
+                Some(_) => return Err(self.error("unescaped control character in a string")),
+                None => return Err(self.error("unterminated string")),
             }
         }
     }
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
     fn escape(&mut self) -> Result<char, Error> {
         let start = self.at;
         self.advance(1);
-        let letter = self.peek().ok_or_else(|| self.error("text is not closed"))?;
+        let letter = self.peek().ok_or_else(|| self.error("unterminated string"))?;
         self.advance(1);
         Ok(match letter {
             b'"' => '"',
@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
             b'r' => '\r',
             b't' => '\t',
             b'u' => {
-                let unpaired = Error::payload(start, "a surrogate stands alone");
+                let unpaired = Error::payload(start, "unpaired surrogate");
                 let first = self.hex4()?;
                 if !(0xd800..0xe000).contains(&first) {
                     return char::from_u32(first).ok_or(unpaired);
@@ -236,19 +236,19 @@ impl<'a> Reader<'a> {
                 let code = ((first & 0x3ff) << 10 | (second & 0x3ff)).saturating_add(0x1_0000);
                 return char::from_u32(code).ok_or(unpaired);
             }
-            _ => return Err(Error::payload(start, "an unknown escape")),
+            _ => return Err(Error::payload(start, "invalid escape sequence")),
         })
     }
 
     fn hex4(&mut self) -> Result<u32, Error> {
         let digits = self.rest().get(..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
-        let code = code.ok_or_else(|| self.error("four hexadecimal digits must stand here"))?;
+        let code = code.ok_or_else(|| self.error("expected four hexadecimal digits"))?;
         self.advance(4);
         Ok(code)
     }
 
-    fn white_space(&mut self) {
+    fn skip_whitespace(&mut self) {
         let count = self.rest().bytes().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count();
         self.advance(count);
     }
@@ -292,24 +292,24 @@ mod tests {
     }
 
     #[test]
-    fn equal_names_are_refused_unless_the_last_one_counts() {
+    fn rejects_duplicate_keys_unless_allowed() {
         let text = br#"{"a":1,"b":2,"a":3}"#;
         assert!(parse(text, DEPTH_MAX).is_err());
-        assert_eq!(write(&parse_last_name_counts(text, DEPTH_MAX).unwrap()), r#"{"a":3,"b":2}"#);
+        assert_eq!(write(&parse_allow_duplicates(text, DEPTH_MAX).unwrap()), r#"{"a":3,"b":2}"#);
     }
 
     #[test]
-    fn what_small_devices_write_besides_is_read_for_them_alone() {
+    fn only_lenient_parser_accepts_device_quirks() {
         for (text, expected) in [
             ("\u{feff}{\"t\":21.5}", r#"{"t":21.5}"#),
             ("{\"t\":21.5}\0\0", r#"{"t":21.5}"#),
             (r#"{"t":NaN,"h":-Infinity,"p":nan,"q":[inf,1]}"#, r#"{"h":null,"p":null,"q":[null,1],"t":null}"#),
         ] {
-            assert_eq!(write(&parse_of_device(text.as_bytes(), DEPTH_MAX).unwrap()), expected);
+            assert_eq!(write(&parse_lenient(text.as_bytes(), DEPTH_MAX).unwrap()), expected);
             assert!(parse(text.as_bytes(), DEPTH_MAX).is_err(), "{text}");
         }
         for text in ["{}\0x", "nano", "\0{}", "in"] {
-            assert!(parse_of_device(text.as_bytes(), DEPTH_MAX).is_err(), "{text}");
+            assert!(parse_lenient(text.as_bytes(), DEPTH_MAX).is_err(), "{text}");
         }
     }
 
@@ -321,13 +321,13 @@ mod tests {
     }
 
     #[test]
-    fn values_are_read_and_written_in_one_way() {
+    fn round_trip_is_canonical() {
         let text = " {\"b\" : [1.50, -0, true, null, \"\\u00e9\\ud83d\\ude00\\n\\/\"], \"a\": {} } ";
         assert_eq!(write(&read(text).unwrap()), "{\"a\":{},\"b\":[1.5,0,true,null,\"é😀\\n/\"]}");
     }
 
     #[test]
-    fn errors_point_at_the_byte() {
+    fn errors_include_byte_offset() {
         let cases: [(&[u8], usize); 18] = [
             (b"", 0),
             (b"{\"a\":1,}", 7),
@@ -354,14 +354,14 @@ mod tests {
     }
 
     #[test]
-    fn nesting_is_bounded_at_its_limit() {
+    fn enforces_depth_limit() {
         let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         assert!(read(&nested(DEPTH_MAX)).is_ok());
         assert_eq!(read(&nested(DEPTH_MAX + 1)), Err(Error::limit("nested values", DEPTH_MAX)));
     }
 
     #[test]
-    fn long_numbers_cost_bounded_time() {
+    fn rejects_oversized_numbers() {
         for text in [format!("[{}]", "9".repeat(10_000)), format!("[1e{}]", "9".repeat(10_000))] {
             assert!(matches!(read(&text), Err(Error::LimitExceeded { .. })));
         }

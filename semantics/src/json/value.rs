@@ -1,53 +1,53 @@
-//! A value of a self-describing format.
+//! The value tree that self-describing formats decode into.
 use crate::number::Decimal;
 use std::collections::BTreeMap;
 
-/// JSON's kinds, and the bytes that CBOR and ABI have besides.
+/// A JSON value, extended with the byte strings of CBOR and the ABI.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
     /// `null`.
     Null,
     /// `true` or `false`.
     Bool(bool),
-    /// A number, exactly.
+    /// An exact decimal number.
     Number(Decimal),
-    /// Text.
+    /// A string.
     Text(String),
-    /// Bytes: not in JSON.
+    /// A byte string. JSON input never produces one.
     Bytes(Vec<u8>),
-    /// Values in order.
+    /// An ordered list of values.
     Array(Vec<Value>),
-    /// Values by unique names. Their order in the document means nothing and is not kept.
+    /// A map with unique keys. The order of keys in the document is not preserved.
     Object(BTreeMap<String, Value>),
 }
 
 impl Value {
-    /// The member of an object.
+    /// Returns the member `name` if this is an object that has it.
     pub fn get(&self, name: &str) -> Option<&Self> {
         self.as_object()?.get(name)
     }
 
-    /// The text.
+    /// Returns the string if this is one.
     pub fn as_text(&self) -> Option<&str> {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 
-    /// The number.
+    /// Returns the number if this is one.
     pub fn as_number(&self) -> Option<&Decimal> {
         if let Self::Number(number) = self { Some(number) } else { None }
     }
 
-    /// The truth value.
+    /// Returns the boolean if this is one.
     pub fn as_bool(&self) -> Option<bool> {
         if let Self::Bool(value) = self { Some(*value) } else { None }
     }
 
-    /// The elements.
+    /// Returns the elements if this is an array.
     pub fn as_array(&self) -> Option<&[Self]> {
         if let Self::Array(elements) = self { Some(elements) } else { None }
     }
 
-    /// The members.
+    /// Returns the members if this is an object.
     pub fn as_object(&self) -> Option<&BTreeMap<String, Self>> {
         if let Self::Object(members) = self { Some(members) } else { None }
     }

@@ -1,9 +1,8 @@
-//! Values as JSON text, without white space: one text for one value.
+//! A deterministic JSON serializer that emits no whitespace.
 use super::Value;
 use std::fmt::Write as _;
 
-/// Writes a value. Names are in the order of their bytes; bytes become text in base64url without padding (as RFC 8428 has
-/// them).
+/// Serializes a value. Keys are sorted bytewise. Byte strings are encoded as unpadded base64url, as in RFC 8428.
 pub fn write(value: &Value) -> String {
     let mut text = String::new();
     append(value, &mut text);
@@ -44,8 +43,7 @@ fn append(value: &Value, out: &mut String) {
     }
 }
 
-/// Text in quotes for messages, the same from every compiler. They come into logs of the chain, and what `{:?}` escapes changes with the
-/// versions of Unicode.
+/// Quotes a string for an error message. Unlike `{:?}`, the result does not depend on the compiler's Unicode version.
 pub(crate) fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len().saturating_add(2));
     quote(text, &mut out);

@@ -1,7 +1,8 @@
-//! Characters, white space, strings and numbers of queries.
+//! The lexer for JSONPath queries.
 use crate::error::Error;
 
-/// Integers that every JSON implementation holds exactly: RFC 9535, section 2.1; RFC 7493, section 2.2.
+/// The largest integer that every JSON implementation represents exactly (RFC 9535, section 2.1; RFC 7493, section
+/// 2.2).
 const INTEGER_MAX: i64 = (1 << 53) - 1;
 
 pub(super) struct Cursor<'a> {
@@ -18,7 +19,7 @@ impl<'a> Cursor<'a> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// What was read since a place before.
+    /// Returns the input consumed since the offset `start`.
     pub(super) fn between(&self, start: usize) -> &'a str {
         self.text.get(start..self.at).unwrap_or_default()
     }
@@ -45,7 +46,7 @@ impl<'a> Cursor<'a> {
         if self.take(word) { Ok(()) } else { Err(self.error(reason)) }
     }
 
-    pub(super) fn white_space(&mut self) {
+    pub(super) fn skip_whitespace(&mut self) {
         let rest = self.rest();
         let trimmed = rest.trim_start_matches([' ', '\t', '\n', '\r']);
         self.at = self.at.saturating_add(rest.len().saturating_sub(trimmed.len()));
@@ -59,29 +60,29 @@ impl<'a> Cursor<'a> {
         Error::InvalidQuery { offset, reason }
     }
 
-    /// `int`: no leading zeros, no `-0`, inside I-JSON's range.
+    /// Parses the `int` production: no leading zeros, no `-0`, and within the I-JSON range.
     pub(super) fn integer(&mut self) -> Result<i64, Error> {
         let start = self.at;
         let negative = self.take("-");
         let digits = self.digits()?;
         if digits.len() > 1 && digits.starts_with('0') {
-            return Err(Self::error_at(start, "an integer has no leading zeros"));
+            return Err(Self::error_at(start, "leading zeros are not allowed"));
         }
         if negative && digits == "0" {
-            return Err(Self::error_at(start, "-0 is no integer"));
+            return Err(Self::error_at(start, "-0 is not a valid integer"));
         }
         let value = digits.parse::<i64>().ok().filter(|value| *value <= INTEGER_MAX);
-        let value = value.ok_or(Self::error_at(start, "an integer is beyond 2^53 - 1"))?;
+        let value = value.ok_or(Self::error_at(start, "integer exceeds 2^53 - 1"))?;
         Ok(if negative { value.saturating_neg() } else { value })
     }
 
-    /// `number`: as in JSON.
+    /// Skips the `number` production, which is the same as in JSON.
     pub(super) fn number(&mut self) -> Result<(), Error> {
         let start = self.at;
         self.take("-");
         let digits = self.digits()?;
         if digits.len() > 1 && digits.starts_with('0') {
-            return Err(Self::error_at(start, "a number has no leading zeros"));
+            return Err(Self::error_at(start, "leading zeros are not allowed"));
         }
         if self.take(".") {
             self.digits()?;
@@ -99,13 +100,13 @@ impl<'a> Cursor<'a> {
         let rest = self.rest();
         let count = rest.bytes().take_while(u8::is_ascii_digit).count();
         if count == 0 {
-            return Err(self.error("a digit must stand here"));
+            return Err(self.error("expected a digit"));
         }
         self.at = self.at.saturating_add(count);
         Ok(rest.get(..count).unwrap_or_default())
     }
 
-    /// A name without quotes, if one stands here.
+    /// Parses an unquoted member name, if there is one at the cursor.
     pub(super) fn shorthand(&mut self) -> Option<&'a str> {
         let is_first = |c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii();
         let rest = self.rest();
@@ -119,16 +120,16 @@ impl<'a> Cursor<'a> {
         self.rest().starts_with(['\'', '"'])
     }
 
-    /// A string in either kind of quotes.
+    /// Parses a single-quoted or double-quoted string.
     pub(super) fn string(&mut self) -> Result<String, Error> {
-        let quote = self.bump().ok_or_else(|| self.error("a string must stand here"))?;
+        let quote = self.bump().ok_or_else(|| self.error("expected a string"))?;
         let mut out = String::new();
         loop {
             let at = self.at;
-            match self.bump().ok_or(Self::error_at(at, "a string is not closed"))? {
+            match self.bump().ok_or(Self::error_at(at, "unterminated string"))? {
                 end if end == quote => return Ok(out),
                 '\\' => out.push(self.escape(at, quote)?),
-                control if control < ' ' => return Err(Self::error_at(at, "a control character is escaped")),
+                control if control < ' ' => return Err(Self::error_at(at, "unescaped control character in a string")),
                 other => out.push(other),
             }
         }
@@ -144,7 +145,7 @@ impl<'a> Cursor<'a> {
             Some(plain @ ('/' | '\\')) => plain,
             Some(escaped) if escaped == quote => escaped,
             Some('u') => {
-                let unpaired = Self::error_at(at, "a surrogate stands alone");
+                let unpaired = Self::error_at(at, "unpaired surrogate");
                 let first = self.hex4()?;
                 if !(0xd800..0xe000).contains(&first) {
                     return char::from_u32(first).ok_or(unpaired);
@@ -159,14 +160,14 @@ impl<'a> Cursor<'a> {
                 let code = ((first & 0x3ff) << 10 | (second & 0x3ff)).saturating_add(0x1_0000);
                 return char::from_u32(code).ok_or(unpaired);
             }
-            _ => return Err(Self::error_at(at, "an unknown escape")),
+            _ => return Err(Self::error_at(at, "invalid escape sequence")),
         })
     }
 
     fn hex4(&mut self) -> Result<u32, Error> {
         let digits = self.rest().get(..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
-        let code = code.ok_or_else(|| self.error("four hexadecimal digits must stand here"))?;
+        let code = code.ok_or_else(|| self.error("expected four hexadecimal digits"))?;
         self.at = self.at.saturating_add(4);
         Ok(code)
     }

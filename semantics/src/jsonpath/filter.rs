@@ -1,4 +1,4 @@
-//! Filter expressions: their grammar, and the types of function extensions (RFC 9535, section 2.4.3).
+//! Parses filter expressions and type-checks their function extensions (RFC 9535, section 2.4.3).
 use super::{
     cursor::Cursor,
     query::{Step, segments},
@@ -9,35 +9,35 @@ use crate::{
     limits::QUERY_DEPTH_MAX,
 };
 
-/// What an operand is, as far as rules ask.
+/// The category of an operand, for type checking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Operand {
+enum FilterOperand {
     Literal,
     SingularQuery,
     Query,
-    /// A function with a value as result.
+    /// A function that returns a value.
     Value,
-    /// A function with a truth value as result.
-    Truth,
+    /// A function that returns a logical result.
+    Logical,
 }
 
-/// The type of a parameter.
+/// The type of a function parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Parameter {
+enum ParameterType {
     Value,
     Nodes,
 }
 
-/// Name, parameters, and whether the result is a truth value: RFC 9535, sections 2.4.4 to 2.4.8.
-const FUNCTIONS: [(&str, &[Parameter], Operand); 5] = [
-    ("length", &[Parameter::Value], Operand::Value),
-    ("count", &[Parameter::Nodes], Operand::Value),
-    ("value", &[Parameter::Nodes], Operand::Value),
-    ("match", &[Parameter::Value, Parameter::Value], Operand::Truth),
-    ("search", &[Parameter::Value, Parameter::Value], Operand::Truth),
+/// The name, parameter types and result type of each function (RFC 9535, sections 2.4.4 to 2.4.8).
+const FUNCTIONS: [(&str, &[ParameterType], FilterOperand); 5] = [
+    ("length", &[ParameterType::Value], FilterOperand::Value),
+    ("count", &[ParameterType::Nodes], FilterOperand::Value),
+    ("value", &[ParameterType::Nodes], FilterOperand::Value),
+    ("match", &[ParameterType::Value, ParameterType::Value], FilterOperand::Logical),
+    ("search", &[ParameterType::Value, ParameterType::Value], FilterOperand::Logical),
 ];
 
-/// `and {"||" and}`, `and` being `basic {"&&" basic}`.
+/// Parses `and {"||" and}`, where `and` is `basic {"&&" basic}`.
 pub(super) fn logical(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {
     if depth >= QUERY_DEPTH_MAX {
         return Err(Error::limit("nested filters of a query", QUERY_DEPTH_MAX));
@@ -46,16 +46,16 @@ pub(super) fn logical(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error
     loop {
         basic(cursor, depth)?;
         let after = cursor.at;
-        cursor.white_space();
+        cursor.skip_whitespace();
         if !cursor.take("&&") && !cursor.take("||") {
             cursor.at = after;
             return Ok(());
         }
-        cursor.white_space();
+        cursor.skip_whitespace();
     }
 }
 
-/// The step that a filter is which was found valid, if it is one equality of names and indices with a literal.
+/// Converts a validated filter to a step if it is a single equality between a singular query and a literal.
 pub(super) fn equality(text: &str) -> Option<Step> {
     let mut cursor = Cursor::new(text);
     cursor.take("@").then_some(())?;
@@ -63,9 +63,9 @@ pub(super) fn equality(text: &str) -> Option<Step> {
     if path.iter().any(|step| matches!(step, Step::Where { .. })) {
         return None;
     }
-    cursor.white_space();
+    cursor.skip_whitespace();
     cursor.take("==").then_some(())?;
-    cursor.white_space();
+    cursor.skip_whitespace();
     let equals = if cursor.at_string() {
         let text = cursor.string().ok()?;
         Value::Text(text)
@@ -81,63 +81,67 @@ pub(super) fn equality(text: &str) -> Option<Step> {
 fn basic(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {
     let negated = cursor.take("!");
     if negated {
-        cursor.white_space();
+        cursor.skip_whitespace();
     }
     if cursor.take("(") {
-        cursor.white_space();
+        cursor.skip_whitespace();
         logical(cursor, depth)?;
-        cursor.white_space();
-        return cursor.expect(")", "a parenthesis is not closed");
+        cursor.skip_whitespace();
+        return cursor.expect(")", "expected a closing parenthesis");
     }
     let start = cursor.at;
     let left = operand(cursor, depth)?;
     let after = cursor.at;
-    cursor.white_space();
+    cursor.skip_whitespace();
     let compared = !negated && ["==", "!=", "<=", ">=", "<", ">"].iter().any(|operator| cursor.take(operator));
     if compared {
         comparable(left, start)?;
-        cursor.white_space();
+        cursor.skip_whitespace();
         let start = cursor.at;
         return comparable(operand(cursor, depth)?, start);
     }
     cursor.at = after;
     match left {
-        Operand::Literal => Err(Error::InvalidQuery { offset: start, reason: "a literal must be compared" }),
-        Operand::Value => Err(Error::InvalidQuery { offset: start, reason: "this function's result must be compared" }),
-        Operand::SingularQuery | Operand::Query | Operand::Truth => Ok(()),
+        FilterOperand::Literal => Err(Error::InvalidQuery { offset: start, reason: "a literal must be compared" }),
+        FilterOperand::Value => {
+            Err(Error::InvalidQuery { offset: start, reason: "this function's result must be compared" })
+        }
+        FilterOperand::SingularQuery | FilterOperand::Query | FilterOperand::Logical => Ok(()),
     }
 }
 
-fn comparable(operand: Operand, offset: usize) -> Result<(), Error> {
+fn comparable(operand: FilterOperand, offset: usize) -> Result<(), Error> {
     match operand {
-        Operand::Literal | Operand::SingularQuery | Operand::Value => Ok(()),
-        Operand::Query => Err(Error::InvalidQuery { offset, reason: "only singular queries can be compared" }),
-        Operand::Truth => Err(Error::InvalidQuery { offset, reason: "this function's result cannot be compared" }),
+        FilterOperand::Literal | FilterOperand::SingularQuery | FilterOperand::Value => Ok(()),
+        FilterOperand::Query => Err(Error::InvalidQuery { offset, reason: "only singular queries can be compared" }),
+        FilterOperand::Logical => {
+            Err(Error::InvalidQuery { offset, reason: "this function's result cannot be compared" })
+        }
     }
 }
 
-fn operand(cursor: &mut Cursor<'_>, depth: usize) -> Result<Operand, Error> {
+fn operand(cursor: &mut Cursor<'_>, depth: usize) -> Result<FilterOperand, Error> {
     if cursor.at_string() {
         cursor.string()?;
-        return Ok(Operand::Literal);
+        return Ok(FilterOperand::Literal);
     }
     match cursor.peek() {
         Some('$' | '@') => {
             cursor.bump();
             let singular = segments(cursor, depth)?.is_some();
-            Ok(if singular { Operand::SingularQuery } else { Operand::Query })
+            Ok(if singular { FilterOperand::SingularQuery } else { FilterOperand::Query })
         }
         Some('-' | '0'..='9') => {
             cursor.number()?;
-            Ok(Operand::Literal)
+            Ok(FilterOperand::Literal)
         }
         Some('a'..='z') => word(cursor, depth),
-        _ => Err(cursor.error("a query, a literal or a function must stand here")),
+        _ => Err(cursor.error("expected a query, a literal or a function")),
     }
 }
 
-/// `true`, `false`, `null`, or a function.
-fn word(cursor: &mut Cursor<'_>, depth: usize) -> Result<Operand, Error> {
+/// Parses `true`, `false`, `null` or a function call.
+fn word(cursor: &mut Cursor<'_>, depth: usize) -> Result<FilterOperand, Error> {
     let start = cursor.at;
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let rest = cursor.rest();
@@ -145,35 +149,34 @@ fn word(cursor: &mut Cursor<'_>, depth: usize) -> Result<Operand, Error> {
     cursor.take(name);
     if !cursor.take("(") {
         return match name {
-            "true" | "false" | "null" => Ok(Operand::Literal),
-            _ => Err(Error::InvalidQuery { offset: start, reason: "an unknown word" }),
+            "true" | "false" | "null" => Ok(FilterOperand::Literal),
+            _ => Err(Error::InvalidQuery { offset: start, reason: "unknown keyword" }),
         };
     }
     let function = FUNCTIONS.iter().find(|(known, ..)| *known == name);
-    let (_, parameters, result) =
-        function.ok_or(Error::InvalidQuery { offset: start, reason: "an unknown function" })?;
+    let (_, parameters, result) = function.ok_or(Error::InvalidQuery { offset: start, reason: "unknown function" })?;
     if depth >= QUERY_DEPTH_MAX {
         return Err(Error::limit("nested filters of a query", QUERY_DEPTH_MAX));
     }
     for (position, parameter) in parameters.iter().enumerate() {
-        cursor.white_space();
+        cursor.skip_whitespace();
         if position > 0 {
-            cursor.expect(",", "an argument is missing")?;
-            cursor.white_space();
+            cursor.expect(",", "missing argument")?;
+            cursor.skip_whitespace();
         }
         argument(cursor, *parameter, depth.saturating_add(1))?;
     }
-    cursor.white_space();
-    cursor.expect(")", "too many arguments, or a parenthesis is not closed")?;
+    cursor.skip_whitespace();
+    cursor.expect(")", "too many arguments or missing closing parenthesis")?;
     Ok(*result)
 }
 
-fn argument(cursor: &mut Cursor<'_>, parameter: Parameter, depth: usize) -> Result<(), Error> {
+fn argument(cursor: &mut Cursor<'_>, parameter: ParameterType, depth: usize) -> Result<(), Error> {
     let offset = cursor.at;
     match (parameter, operand(cursor, depth)?) {
-        (Parameter::Value, Operand::Literal | Operand::SingularQuery | Operand::Value)
-        | (Parameter::Nodes, Operand::SingularQuery | Operand::Query) => Ok(()),
-        (Parameter::Value, _) => Err(Error::InvalidQuery { offset, reason: "the argument must be one value" }),
-        (Parameter::Nodes, _) => Err(Error::InvalidQuery { offset, reason: "the argument must be a query" }),
+        (ParameterType::Value, FilterOperand::Literal | FilterOperand::SingularQuery | FilterOperand::Value)
+        | (ParameterType::Nodes, FilterOperand::SingularQuery | FilterOperand::Query) => Ok(()),
+        (ParameterType::Value, _) => Err(Error::InvalidQuery { offset, reason: "the argument must be a single value" }),
+        (ParameterType::Nodes, _) => Err(Error::InvalidQuery { offset, reason: "the argument must be a query" }),
     }
 }

@@ -1,7 +1,8 @@
-//! JSONPath, RFC 9535: the whole grammar is read and checked; singular queries are executed, and filters of one equality.
+//! JSONPath (RFC 9535). The whole grammar is validated, but only singular queries and single-equality filters are
+//! executed.
 //!
-//! A singular query names at most one value: only names and indices. Those are what a mapping may say. Any other valid
-//! query is told apart from an invalid one, so that an author learns which of the two is wrong.
+//! A singular query consists of names and indices and selects at most one value. Validating the full grammar lets an
+//! error message distinguish an invalid query from a valid one that mappings do not support.
 mod cursor;
 mod filter;
 mod query;

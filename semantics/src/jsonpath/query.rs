@@ -1,4 +1,4 @@
-//! Queries and their segments; execution of singular ones.
+//! Parses queries and executes those that select a single value.
 use super::{cursor::Cursor, filter};
 use crate::{
     error::Error,
@@ -7,66 +7,67 @@ use crate::{
 };
 use std::fmt;
 
-/// A valid query of RFC 9535.
+/// A valid RFC 9535 query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query {
-    /// The way to at most one value, or to the first of several.
+    /// The executable form of the query, if it has one.
     first: Option<Path>,
 }
 
-/// The way to one value: a singular query, or one whose filters each choose the first element that fits.
+/// A path to one value: a singular query, or a query whose filters each select the first matching element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Path {
-    /// Begins with `@`: at the current element, not at the root.
+    /// Whether the path starts at the current element (`@`) instead of the root.
     pub relative: bool,
-    /// Names and indices on the way.
+    /// The segments of the path, in order.
     pub steps: Vec<Step>,
 }
 
-/// One step down.
+/// A segment of a [`Path`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// To the member of an object.
+    /// Selects an object member.
     Name(String),
-    /// To the element of an array; from its end if negative.
+    /// Selects an array element. A negative index counts from the end.
     Index(i64),
-    /// To the first element or member in which there is this value: `[?@.name == 'lat']`.
+    /// Selects the first element or member that matches an equality filter, such as `[?@.name == 'lat']`.
     Where {
-        /// Names and indices from the element on.
+        /// The path of the compared value, relative to the element.
         path: Vec<Step>,
-        /// What must be there.
+        /// The literal to compare with.
         equals: Value,
     },
 }
 
 impl Query {
-    /// Reads a query that begins at the root.
+    /// Parses a query that starts at the root.
     ///
     /// # Errors
-    /// [`Error::InvalidQuery`] with the byte where the text leaves the grammar or breaks a rule of types.
+    /// Returns [`Error::InvalidQuery`] with the byte offset of a syntax or type error, or an error if a limit is
+    /// exceeded.
     pub fn parse(text: &str) -> Result<Self, Error> {
         Self::read(text, false)
     }
 
-    fn read(text: &str, relative_too: bool) -> Result<Self, Error> {
+    fn read(text: &str, allow_relative: bool) -> Result<Self, Error> {
         if text.len() > SELECTOR_BYTES_MAX {
             return Err(Error::limit("bytes of a query", SELECTOR_BYTES_MAX));
         }
         let mut cursor = Cursor::new(text);
-        let relative = relative_too && cursor.take("@");
+        let relative = allow_relative && cursor.take("@");
         if !relative {
-            cursor.expect("$", "a query begins with $, as in $.temperature")?;
+            cursor.expect("$", "a query must start with $, as in $.temperature")?;
         }
         let steps = segments(&mut cursor, 0)?;
         if !cursor.rest().is_empty() {
             return Err(
-                cursor.error("a segment begins with . or [; names of other signs stand in brackets: $['DS18B20-1']")
+                cursor.error("expected . or [; put names with special characters in brackets, as in $['DS18B20-1']")
             );
         }
         Ok(Self { first: steps.map(|steps| Path { relative, steps }) })
     }
 
-    /// The way that it is, if it names at most one value.
+    /// Returns the query's path if the query is singular.
     pub fn singular(&self) -> Option<&Path> {
         self.first.as_ref().filter(|path| path.is_singular())
     }
@@ -90,20 +91,20 @@ impl fmt::Display for Path {
 }
 
 impl Path {
-    /// Reads a singular query that begins with `$`, or with `@` for the current element.
+    /// Parses a singular query that starts with `$`, or with `@` for the current element.
     ///
     /// # Errors
-    /// [`Error::InvalidQuery`] if it is none, or is not singular; [`Error::LimitExceeded`].
+    /// Returns an error if the query is invalid, is not singular, or exceeds a limit.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        Self::first(text).and_then(|path| if path.is_singular() { Ok(path) } else { Err(SEVERAL) })
+        Self::parse_with_filters(text).and_then(|path| if path.is_singular() { Ok(path) } else { Err(NOT_SINGULAR) })
     }
 
-    /// As [`Self::parse`], and reads filters of one equality, too, of which the first element that fits counts.
+    /// Parses a path like [`Self::parse`], but also accepts single-equality filters, which select the first match.
     ///
     /// # Errors
-    /// As [`Self::parse`].
-    pub fn first(text: &str) -> Result<Self, Error> {
-        let path = Query::read(text, true)?.first.ok_or(SEVERAL)?;
+    /// Returns an error if the query is invalid, is unsupported, or exceeds a limit.
+    pub fn parse_with_filters(text: &str) -> Result<Self, Error> {
+        let path = Query::read(text, true)?.first.ok_or(NOT_SINGULAR)?;
         if path.steps.len() > QUERY_SEGMENTS_MAX {
             return Err(Error::limit("segments of a query", QUERY_SEGMENTS_MAX));
         }
@@ -114,36 +115,37 @@ impl Path {
         self.steps.iter().all(|step| !matches!(step, Step::Where { .. }))
     }
 
-    /// The value that it leads to.
+    /// Returns the value that the path selects, if any.
     pub fn find<'v>(&self, root: &'v Value, current: &'v Value) -> Option<&'v Value> {
         self.search(root, current, &mut 0)
     }
 
-    /// As [`Self::find`], and counts the elements that filters looked at.
-    pub(crate) fn search<'v>(&self, root: &'v Value, current: &'v Value, looked_at: &mut usize) -> Option<&'v Value> {
-        walk(&self.steps, if self.relative { current } else { root }, looked_at)
+    /// Works like [`Self::find`] and adds the number of elements that filters tested to `visited`.
+    pub(crate) fn search<'v>(&self, root: &'v Value, current: &'v Value, visited: &mut usize) -> Option<&'v Value> {
+        walk(&self.steps, if self.relative { current } else { root }, visited)
     }
 }
 
-const SEVERAL: Error = Error::InvalidQuery {
+const NOT_SINGULAR: Error = Error::InvalidQuery {
     offset: 0,
-    reason: "names, indices and [?@.name == 'value'] lead to one value; for all elements of an array use \"each\", and \"when\" to choose among them",
+    reason: "only names, indices and [?@.name == 'value'] are supported; use \"each\" to iterate over an array and \
+         \"when\" to filter its elements",
 };
 
-fn walk<'v>(steps: &[Step], from: &'v Value, looked_at: &mut usize) -> Option<&'v Value> {
+fn walk<'v>(steps: &[Step], from: &'v Value, visited: &mut usize) -> Option<&'v Value> {
     let mut value = from;
     for step in steps {
         value = match step {
             Step::Name(name) => value.get(name)?,
             Step::Index(index) => element(value.as_array()?, *index)?,
             Step::Where { path, equals } => {
-                let mut fits = |element: &&'v Value| {
-                    *looked_at = looked_at.saturating_add(1);
+                let mut is_match = |element: &&'v Value| {
+                    *visited = visited.saturating_add(1);
                     walk(path, element, &mut 0) == Some(equals)
                 };
                 match value {
-                    Value::Array(elements) => elements.iter().find(|element| fits(element))?,
-                    Value::Object(members) => members.values().find(|element| fits(element))?,
+                    Value::Array(elements) => elements.iter().find(|element| is_match(element))?,
+                    Value::Object(members) => members.values().find(|element| is_match(element))?,
                     _ => return None,
                 }
             }
@@ -158,12 +160,12 @@ fn element(elements: &[Value], index: i64) -> Option<&Value> {
     elements.get(position)
 }
 
-/// Segments as far as there are some. The steps, if each is one name or one index.
+/// Parses all following segments. Returns their steps if every segment is executable.
 pub(super) fn segments(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Vec<Step>>, Error> {
     let mut steps = Some(Vec::new());
     loop {
         let before = cursor.at;
-        cursor.white_space();
+        cursor.skip_whitespace();
         let step = if cursor.take("..") {
             descendant(cursor, depth)?;
             None
@@ -190,7 +192,9 @@ fn dotted(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Error> {
         return Ok(None);
     }
     let name = cursor.shorthand().ok_or_else(|| {
-        cursor.error("a name or * stands after .; names of other signs stand in brackets: $['1-0:1.8.0']")
+        cursor.error(
+            "expected a name or * after the dot; put names with special characters in brackets, as in $['1-0:1.8.0']",
+        )
     })?;
     Ok(Some(Step::Name(name.to_owned())))
 }
@@ -199,22 +203,22 @@ fn descendant(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {
     if cursor.take("[") {
         bracketed(cursor, depth)?;
     } else if !cursor.take("*") && cursor.shorthand().is_none() {
-        return Err(cursor.error("a name, * or [ stands after .."));
+        return Err(cursor.error("expected a name, * or [ after .."));
     }
     Ok(())
 }
 
-/// Selectors after `[`. The step, if there is only one and it is a name or an index.
+/// Parses the selectors after `[`. Returns a step if there is exactly one selector and it is executable.
 fn bracketed(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Error> {
-    cursor.white_space();
+    cursor.skip_whitespace();
     let mut step = selector(cursor, depth)?;
     loop {
-        cursor.white_space();
+        cursor.skip_whitespace();
         if cursor.take("]") {
             return Ok(step);
         }
-        cursor.expect(",", "a comma or ] must stand here")?;
-        cursor.white_space();
+        cursor.expect(",", "expected a comma or ]")?;
+        cursor.skip_whitespace();
         selector(cursor, depth)?;
         step = None;
     }
@@ -229,13 +233,13 @@ fn selector(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Error
         }
         Some('?') => {
             cursor.bump();
-            cursor.white_space();
+            cursor.skip_whitespace();
             let start = cursor.at;
             filter::logical(cursor, depth)?;
             Ok(filter::equality(cursor.between(start)))
         }
         Some('-' | ':' | '0'..='9') => index_or_slice(cursor),
-        _ => Err(cursor.error("a selector must stand here")),
+        _ => Err(cursor.error("expected a selector")),
     }
 }
 
@@ -243,18 +247,18 @@ fn index_or_slice(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Error> {
     let at_integer = |cursor: &Cursor<'_>| matches!(cursor.peek(), Some('-' | '0'..='9'));
     let start = if at_integer(cursor) { Some(cursor.integer()?) } else { None };
     let after = cursor.at;
-    cursor.white_space();
+    cursor.skip_whitespace();
     if !cursor.take(":") {
         cursor.at = after;
         return Ok(start.map(Step::Index));
     }
-    cursor.white_space();
+    cursor.skip_whitespace();
     if at_integer(cursor) {
         cursor.integer()?;
-        cursor.white_space();
+        cursor.skip_whitespace();
     }
     if cursor.take(":") {
-        cursor.white_space();
+        cursor.skip_whitespace();
         if at_integer(cursor) {
             cursor.integer()?;
         }

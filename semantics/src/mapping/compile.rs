@@ -1,26 +1,26 @@
-//! From a document to a mapping.
+//! Validates a mapping document and compiles it.
 use super::{
     Format, Mapping,
     content::Content,
     document::Members,
     rule::Rule,
-    selector::Context,
-    setting::{SETTING, Shared},
+    selector::CompileContext,
+    setting::{SETTING, SettingsCache},
 };
 use crate::{
     abi::Signature,
-    binary::{Item, Layout, compile_layout},
+    binary::{Layout, LayoutItem, compile_layout},
     error::Error,
     json::{self, Value},
     limits::{CONSTANT_BITS_MAX, DOCUMENT_DEPTH_MAX, PROGRAM_BYTES_MAX, RULES_MAX},
     model::Model,
     protobuf::Schema,
-    text::{Lines, Pattern},
+    text::{LinePatterns, Pattern},
 };
 
-/// Members of every document.
+/// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
-/// Members of documents for binary payloads.
+/// The additional members of a document for binary payloads.
 const BINARY: [&str; 4] = ["layout", "endian", "bitOrder", "port"];
 
 pub(crate) fn compile(model: &Model, format: Format, program: &[u8]) -> Result<Mapping, Error> {
@@ -31,28 +31,29 @@ pub(crate) fn compile(model: &Model, format: Format, program: &[u8]) -> Result<M
         Error::MalformedPayload { offset, reason } => Error::mapping(format!("byte {offset}"), reason),
         other => other,
     })?;
-    if let Some(at) = too_long(&parsed) {
-        return Err(Error::mapping(at, "a number of too many digits, or with too large an exponent"));
+    if let Some(at) = find_oversized_number(&parsed) {
+        return Err(Error::mapping(at, "number has too many digits or too large an exponent"));
     }
     document(model, format, &parsed, "", 0)
 }
 
-/// Where a number is that costs more than its few bytes: `1e-4000` has thousands of digits.
-fn too_long(value: &Value) -> Option<String> {
+/// Returns the JSON pointer of the first oversized number. A short literal such as `1e-4000` expands to thousands of
+/// digits.
+fn find_oversized_number(value: &Value) -> Option<String> {
     match value {
         Value::Number(number) => (number.bits() > CONSTANT_BITS_MAX).then(String::new),
         Value::Array(list) => {
             let mut each = list.iter().enumerate();
-            each.find_map(|(position, inner)| too_long(inner).map(|at| format!("/{position}{at}")))
+            each.find_map(|(position, inner)| find_oversized_number(inner).map(|at| format!("/{position}{at}")))
         }
         Value::Object(members) => {
-            members.iter().find_map(|(name, inner)| too_long(inner).map(|at| format!("/{name}{at}")))
+            members.iter().find_map(|(name, inner)| find_oversized_number(inner).map(|at| format!("/{name}{at}")))
         }
         _ => None,
     }
 }
 
-/// Compiles the document at `at`, which is inside `depth` others.
+/// Compiles the document at the JSON pointer `at`, which is nested inside `depth` other documents.
 pub(super) fn document(
     model: &Model,
     format: Format,
@@ -60,7 +61,7 @@ pub(super) fn document(
     at: &str,
     depth: usize,
 ) -> Result<Mapping, Error> {
-    let own: &[&str] = match format {
+    let format_members: &[&str] = match format {
         Format::Binary => &BINARY,
         Format::AbiEvent => &["event"],
         Format::AbiCall => &["call"],
@@ -68,12 +69,12 @@ pub(super) fn document(
         Format::Text => &["lines"],
         _ => &[],
     };
-    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], own].concat())?;
+    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members].concat())?;
     if members.text("format")?.is_some_and(|name| name != format.name()) {
-        return Err(members.wrong("format", format!("the mapping is defined for {}", format.name())));
+        return Err(members.invalid("format", format!("must match the requested format, {}", format.name())));
     }
     if members.text("model")?.is_some_and(|iri| iri != model.iri()) {
-        return Err(members.wrong("model", format!("the mapping is defined for {}", model.iri())));
+        return Err(members.invalid("model", format!("must match the IRI of the model, {}", model.iri())));
     }
     let layout = if format == Format::Binary { Some(compile_layout(members)?) } else { None };
     let signature = match format {
@@ -82,11 +83,11 @@ pub(super) fn document(
         _ => None,
     };
     let schema = if format == Format::Protobuf { Some(schema(members)?) } else { None };
-    let lines = Lines { patterns: patterns(members)?, inline: Vec::new() };
+    let lines = LinePatterns { patterns: patterns(members)?, inline: Vec::new() };
     let parameters =
         |signature: &Signature| signature.parameters.iter().map(|parameter| parameter.name.clone()).collect();
     let parameters = signature.as_ref().map(parameters).or_else(|| schema.as_ref().map(Schema::names));
-    let mut context = Context {
+    let mut context = CompileContext {
         format,
         layout: layout.as_ref(),
         parameters,
@@ -94,11 +95,11 @@ pub(super) fn document(
         inline: Vec::new(),
         lines,
         in_each: false,
-        shared: Shared::default(),
+        shared: SettingsCache::default(),
     };
     let list = members.array("observations")?.unwrap_or_default();
     if list.is_empty() && !members.has("content") {
-        return Err(members.wrong("observations", "must have rules"));
+        return Err(members.invalid("observations", "must contain at least one rule"));
     }
     if list.len() > RULES_MAX {
         return Err(Error::limit("rules of a mapping", RULES_MAX));
@@ -108,30 +109,30 @@ pub(super) fn document(
         rules.push(Rule::compile(value, &format!("{at}/observations/{position}"), members, model, &mut context)?);
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
-    let Context { inline, lines, .. } = context;
+    let CompileContext { inline, lines, .. } = context;
     Ok(Mapping { format, model: model.clone(), rules, layout, inline, signature, schema, lines, content })
 }
 
-/// How lines of text look.
+/// Compiles the line patterns of a text mapping.
 fn patterns(members: Members<'_>) -> Result<Vec<Pattern>, Error> {
     let list = members.array("lines")?.unwrap_or_default();
     if list.len() > RULES_MAX {
         return Err(Error::limit("patterns of a mapping", RULES_MAX));
     }
     let each = list.iter().enumerate().map(|(position, value)| {
-        let wrong = |reason: String| members.wrong(&format!("lines/{position}"), reason);
+        let invalid = |reason: String| members.invalid(&format!("lines/{position}"), reason);
         let text =
-            value.as_text().ok_or_else(|| wrong("must be a pattern, such as \"{time};{temperature}\"".to_owned()))?;
-        let pattern = Pattern::parse(text).map_err(wrong)?;
+            value.as_text().ok_or_else(|| invalid("must be a pattern, such as \"{time};{temperature}\"".to_owned()))?;
+        let pattern = Pattern::parse(text).map_err(invalid)?;
         if pattern.names().any(str::is_empty) {
-            return Err(wrong("values of lines have names; {*} may be anything".to_owned()));
+            return Err(invalid("values in line patterns must be named; use {*} to skip one".to_owned()));
         }
         Ok(pattern)
     });
     each.collect()
 }
 
-fn names(lines: &Lines) -> Vec<String> {
+fn names(lines: &LinePatterns) -> Vec<String> {
     let mut names: Vec<_> = lines.patterns.iter().flat_map(Pattern::names).map(str::to_owned).collect();
     names.sort();
     names.dedup();
@@ -139,34 +140,35 @@ fn names(lines: &Lines) -> Vec<String> {
 }
 
 fn schema(members: Members<'_>) -> Result<Schema, Error> {
-    let text =
-        members.text("schema")?.ok_or_else(|| members.wrong("schema", "must be messages as in a .proto file"))?;
-    Schema::parse(text, members.text("message")?).map_err(|reason| members.wrong("schema", reason))
+    let text = members
+        .text("schema")?
+        .ok_or_else(|| members.invalid("schema", "must contain message definitions in .proto syntax"))?;
+    Schema::parse(text, members.text("message")?).map_err(|reason| members.invalid("schema", reason))
 }
 
 fn signature(members: Members<'_>, name: &str) -> Result<Signature, Error> {
-    let text = members.text(name)?.ok_or_else(|| members.wrong(name, "must be a signature of Solidity"))?;
-    Signature::parse(text).map_err(|reason| members.wrong(name, reason))
+    let text = members.text(name)?.ok_or_else(|| members.invalid(name, "must be a Solidity signature"))?;
+    Signature::parse(text).map_err(|reason| members.invalid(name, reason))
 }
 
-/// Names of all fields of a layout.
+/// Returns the names of all fields in a layout.
 fn fields(layout: &Layout) -> Vec<String> {
-    fn collect(items: &[Item], found: &mut Vec<String>) {
+    fn collect(items: &[LayoutItem], found: &mut Vec<String>) {
         for item in items {
             match item {
-                Item::Field(field) => found.extend(field.name.clone()),
-                Item::Compute { name, .. } => found.push(name.clone()),
-                Item::When { then, otherwise, .. } => {
+                LayoutItem::Field(field) => found.extend(field.name.clone()),
+                LayoutItem::Compute { name, .. } => found.push(name.clone()),
+                LayoutItem::When { then, otherwise, .. } => {
                     collect(then, found);
                     collect(otherwise, found);
                 }
-                Item::Switch { cases, otherwise, .. } => {
+                LayoutItem::Switch { cases, otherwise, .. } => {
                     cases.iter().for_each(|case| collect(case.items(), found));
                     if let crate::binary::Otherwise::Items(items) = otherwise {
                         collect(items, found);
                     }
                 }
-                Item::Repeat { items, .. } | Item::Window { items, .. } => collect(items, found),
+                LayoutItem::Repeat { items, .. } | LayoutItem::Window { items, .. } => collect(items, found),
             }
         }
     }

@@ -1,34 +1,34 @@
-//! Conditions: when a rule applies.
+//! Conditions, which decide whether a rule applies.
 use super::{
     document::Members,
-    operand::{Operand, Source, inputs, numbers},
-    selector::{Context, Scope, Selector},
+    operand::{Operand, OperandSource, inputs, numbers},
+    selector::{CompileContext, Scope, Selector},
 };
 use crate::{
     error::Error, expression::Expression, json::Value, jsonpath::Path, limits::DEPTH_MAX, meter::Work,
-    number::Rational, reading::Reading,
+    number::Rational, raw_value::RawValue,
 };
 
-/// Whether a rule applies to a payload.
+/// A compiled `when` condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Condition {
     Expression {
         expression: Expression,
         inputs: Vec<Operand>,
     },
-    /// The value is one of these.
+    /// The operand equals one of the listed values.
     In {
         operand: Operand,
-        values: Vec<Reading>,
+        values: Vec<RawValue>,
     },
-    /// There is a value, or there is none.
+    /// The operand is present or absent, depending on `exists`.
     Exists {
         operand: Operand,
         exists: bool,
     },
-    /// A tree has `null` there: not the same as nothing.
+    /// The path selects an explicit `null`, which differs from a missing value.
     Null(Path),
-    /// The value is a number between these.
+    /// The operand is a number within the inclusive bounds.
     Between {
         operand: Operand,
         minimum: Option<Rational>,
@@ -39,12 +39,17 @@ pub(crate) enum Condition {
     Not(Box<Condition>),
 }
 
-const TEST: [&str; 7] = ["path", "equals", "in", "exists", "minimum", "maximum", "with"];
+const COMPARISON: [&str; 7] = ["path", "equals", "in", "exists", "minimum", "maximum", "with"];
 
 impl Condition {
-    pub(crate) fn compile(value: &Value, at: &str, context: &mut Context<'_>, depth: usize) -> Result<Self, Error> {
+    pub(crate) fn compile(
+        value: &Value,
+        at: &str,
+        context: &mut CompileContext<'_>,
+        depth: usize,
+    ) -> Result<Self, Error> {
         if depth >= DEPTH_MAX {
-            return Err(Error::mapping(at, format!("conditions nest at most {DEPTH_MAX} times")));
+            return Err(Error::mapping(at, format!("conditions may be nested at most {DEPTH_MAX} levels deep")));
         }
         let depth = depth.saturating_add(1);
         if let Value::Text(text) = value {
@@ -69,14 +74,16 @@ impl Condition {
         if value.get("expression").is_some() {
             let members = Members::new(value, at, &["expression", "with"])?;
             let text = members.text("expression")?.unwrap_or_default();
-            let expression = Expression::parse(text).map_err(|reason| members.wrong("expression", reason))?;
+            let expression = Expression::parse(text).map_err(|reason| members.invalid("expression", reason))?;
             return Ok(Self::Expression { inputs: inputs(members, &expression, context)?, expression });
         }
-        test(Members::new(value, at, &TEST)?, context)
+        compile_comparison(Members::new(value, at, &COMPARISON)?, context)
     }
 
+    /// Evaluates the condition.
+    ///
     /// # Errors
-    /// Those of operands and expressions.
+    /// Returns any error from evaluating an operand or expression.
     pub(crate) fn holds(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
         work.step()?;
         Ok(match self {
@@ -88,17 +95,18 @@ impl Condition {
                 found.map_or(Ok(false), |found| found.is_one_of(values, work))?
             }
             Self::Exists { operand, exists } => {
-                // An array or an object is there, though it is no value.
-                (is_branch(operand, scope, work)? || operand.evaluate(scope, work)?.is_some()) == *exists
+                // An array or object exists even though it is not a scalar value.
+                (is_container(operand, scope, work)? || operand.evaluate(scope, work)?.is_some()) == *exists
             }
             Self::Null(path) => matches!(scope.tree(path, work)?, Some(Value::Null)),
             Self::Between { operand, minimum, maximum } => {
-                let reading = match operand.evaluate(scope, work) {
-                    // As little a number as a word is. OPC UA writes a status as one or the other.
-                    Err(Error::InvalidValue { .. }) if is_branch(operand, scope, work)? => None,
-                    reading => reading?,
+                let raw_value = match operand.evaluate(scope, work) {
+                    // Treat an array or object as non-numeric, like a string. OPC UA encodes a status as either a
+                    // number or an object.
+                    Err(Error::InvalidValue { .. }) if is_container(operand, scope, work)? => None,
+                    raw_value => raw_value?,
                 };
-                let number = reading.map_or(Ok(None), |reading| reading.counted(work))?;
+                let number = raw_value.map_or(Ok(None), |raw_value| raw_value.metered_number(work))?;
                 number.is_some_and(|number| {
                     minimum.as_ref().is_none_or(|minimum| *minimum <= number)
                         && maximum.as_ref().is_none_or(|maximum| number <= *maximum)
@@ -124,7 +132,7 @@ impl Condition {
         })
     }
 
-    /// Binary fields that it looks at.
+    /// Appends the names of the binary fields that the condition reads.
     pub(crate) fn fields(&self, found: &mut Vec<String>) {
         match self {
             Self::Expression { inputs, .. } => {
@@ -140,27 +148,28 @@ impl Condition {
     }
 }
 
-/// Whether an array or an object stands where an operand looks.
-fn is_branch(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
-    let Source::Select(Selector::Tree(path)) = &operand.source else { return Ok(false) };
+/// Returns whether the operand selects an array or an object.
+fn is_container(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
+    let OperandSource::Select(Selector::Tree(path)) = &operand.source else { return Ok(false) };
     Ok(matches!(scope.tree(path, work)?, Some(Value::Array(_) | Value::Object(_))))
 }
 
-fn test(members: Members<'_>, context: &mut Context<'_>) -> Result<Condition, Error> {
-    let path = members.get("path").ok_or_else(|| members.wrong("path", "is missing: what the condition is about"))?;
-    let operand = Operand::alone(path, &members.at("path"), context)?;
-    let reading = |value: &Value, name: &str| {
-        let reading = Reading::from_value(value).ok().flatten();
-        reading.ok_or_else(|| members.wrong(name, "must be a number, text or truth value"))
+fn compile_comparison(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Condition, Error> {
+    let path =
+        members.get("path").ok_or_else(|| members.invalid("path", "is required: it selects the value to test"))?;
+    let operand = Operand::standalone(path, &members.at("path"), context)?;
+    let raw_value = |value: &Value, name: &str| {
+        let raw_value = RawValue::from_value(value).ok().flatten();
+        raw_value.ok_or_else(|| members.invalid(name, "must be a number, string or boolean"))
     };
-    if let (Some(Value::Null), Source::Select(Selector::Tree(path))) = (members.get("equals"), &operand.source) {
+    if let (Some(Value::Null), OperandSource::Select(Selector::Tree(path))) = (members.get("equals"), &operand.source) {
         return Ok(Condition::Null(path.clone()));
     }
     if let Some(value) = members.get("equals") {
-        return Ok(Condition::In { operand, values: vec![reading(value, "equals")?] });
+        return Ok(Condition::In { operand, values: vec![raw_value(value, "equals")?] });
     }
     if let Some(list) = members.array("in")? {
-        let values = list.iter().map(|value| reading(value, "in")).collect::<Result<_, _>>()?;
+        let values = list.iter().map(|value| raw_value(value, "in")).collect::<Result<_, _>>()?;
         return Ok(Condition::In { operand, values });
     }
     if members.has("exists") {
@@ -168,7 +177,7 @@ fn test(members: Members<'_>, context: &mut Context<'_>) -> Result<Condition, Er
     }
     let (minimum, maximum) = (members.rational("minimum")?, members.rational("maximum")?);
     if minimum.is_none() && maximum.is_none() {
-        return Err(members.wrong("equals", "one of equals, in, exists, minimum and maximum must be there"));
+        return Err(members.invalid("equals", "one of equals, in, exists, minimum or maximum is required"));
     }
     Ok(Condition::Between { operand, minimum, maximum })
 }

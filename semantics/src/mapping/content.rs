@@ -1,17 +1,17 @@
-//! What is inside a message: servers and queues put a device's bytes, as text, into messages of their own.
+//! Nested payloads. Network servers and queues wrap a device's payload in an envelope, usually as an encoded string.
 //!
 //! ```text
-//!  {"devEui": ..., "time": ..., "fPort": 85, "data": "AXVk..."}      rules of the mapping: the message
-//!                                              └─ base64 ─► bytes ─► rules of the mapping inside: what the device said
+//!  {"devEui": ..., "time": ..., "fPort": 85, "data": "AXVk..."}      the outer mapping decodes the envelope
+//!                                              └─ base64 ─► bytes ─► the inner mapping decodes the device's payload
 //! ```
 //!
-//! The mapping inside is whole: the same document reads the device alone. What the message says about itself (time, subject,
-//! port) holds for what is inside, unless that says so itself.
+//! The inner mapping is a complete document that can also decode the device's payload on its own. It inherits the
+//! envelope's time, subject and port unless it specifies its own.
 use super::{
     Format, Mapping, compile,
     document::Members,
     rule::{each, fields},
-    selector::{Context, Selector},
+    selector::{CompileContext, Selector},
     setting::{SETTING, Setting},
 };
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
     limits::{CONTENT_DEPTH_MAX, PAYLOAD_BYTES_MAX},
     meter::{Work, prices},
     model::Model,
-    reading::Reading,
+    raw_value::RawValue,
 };
 use alloy_primitives::hex;
 
@@ -31,42 +31,42 @@ pub(crate) struct Content {
     pub(crate) value: Selector,
     pub(crate) encoding: Encoding,
     pub(crate) each: Option<Path>,
-    /// The LoRaWAN port, which a layout may want in front.
+    /// The selector of the LoRaWAN port, which is prepended to the payload if the inner layout expects it.
     port: Option<Selector>,
     pub(crate) setting: Setting,
     pub(crate) required: bool,
     pub(crate) mapping: Mapping,
-    /// Binary fields that make it apply.
+    /// The binary fields that trigger decoding of the content.
     pub(crate) fields: Vec<String>,
 }
 
-/// How bytes, or a document, are written where only text or numbers can be.
+/// The encoding of a nested payload within its envelope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Encoding {
-    /// As it is: text, bytes, or a part of the tree.
+    /// No encoding. The payload is a string, a byte string or a subtree.
     None,
     Base64,
     Hex,
-    /// Numbers of 16 bits, as Modbus has them.
+    /// An array of 16-bit Modbus registers.
     Registers,
-    /// Numbers of 8 bits.
+    /// An array of 8-bit integers.
     Bytes,
 }
 
 const CONTENT: [&str; 7] = ["value", "encoding", "each", "port", "required", "mapping", "description"];
 
 impl Content {
-    /// Compiles the member `content` of a document.
+    /// Compiles the `content` member of a document, if it has one.
     pub(crate) fn compile(
         document: Members<'_>,
         model: &Model,
-        context: &mut Context<'_>,
+        context: &mut CompileContext<'_>,
         depth: usize,
     ) -> Result<Option<Self>, Error> {
         let Some(value) = document.get("content") else { return Ok(None) };
         if depth >= CONTENT_DEPTH_MAX {
             return Err(
-                document.wrong("content", format!("messages are inside each other at most {CONTENT_DEPTH_MAX} times"))
+                document.invalid("content", format!("content may be nested at most {CONTENT_DEPTH_MAX} levels deep"))
             );
         }
         let at = document.at("content");
@@ -78,52 +78,56 @@ impl Content {
             Some("registers") => Encoding::Registers,
             Some("bytes") => Encoding::Bytes,
             Some(_) => {
-                return Err(members
-                    .wrong("encoding", "must be base64, hex, registers or bytes; without it text is taken as it is"));
+                return Err(members.invalid(
+                    "encoding",
+                    "must be base64, hex, registers or bytes; omit it to use the value unchanged",
+                ));
             }
         };
-        let inside = members.get("mapping");
-        let inside =
-            inside.ok_or_else(|| members.wrong("mapping", "is missing: the mapping that reads what is inside"))?;
-        let format = inside.get("format").and_then(Value::as_text).and_then(Format::of);
-        let format = format.ok_or_else(|| members.wrong("mapping/format", "must say what is inside"))?;
-        let mapping = compile::document(model, format, inside, &members.at("mapping"), depth.saturating_add(1))?;
+        let inner = members.get("mapping");
+        let inner = inner.ok_or_else(|| members.invalid("mapping", "is required: it decodes the nested payload"))?;
+        let format = inner.get("format").and_then(Value::as_text).and_then(Format::from_name);
+        let format =
+            format.ok_or_else(|| members.invalid("mapping/format", "must name the format of the nested payload"))?;
+        let mapping = compile::document(model, format, inner, &members.at("mapping"), depth.saturating_add(1))?;
         let each = each(members, context)?;
         context.in_each = each.is_some();
-        let mut place =
+        let mut selector_at =
             |name: &str| members.get(name).map(|value| context.selector(value, &members.at(name))).transpose();
-        let value = place("value")?.ok_or_else(|| members.wrong("value", "is missing: where the content is"))?;
-        let port = place("port")?;
-        if port.is_none() && mapping.wants_port() {
-            return Err(members.wrong("port", "is missing: the mapping inside reads the port first"));
+        let value = selector_at("value")?
+            .ok_or_else(|| members.invalid("value", "is required: it selects the nested payload"))?;
+        let port = selector_at("port")?;
+        if port.is_none() && mapping.expects_port() {
+            return Err(members.invalid("port", "is required because the inner mapping reads the port"));
         }
         let setting = Setting::compile(members, document, context)?;
         let fields = fields([&value].into_iter(), &setting);
         Ok(Some(Self { value, encoding, each, port, setting, required: members.flag("required")?, mapping, fields }))
     }
 
-    /// The bytes that stand for the mapping inside.
+    /// Decodes the nested payload to bytes and prepends the port if the inner mapping expects it.
     ///
     /// # Errors
-    /// [`Error::InvalidValue`] for what is not in its encoding; [`Error::NoValue`] for a missing port.
+    /// Returns [`Error::InvalidValue`] if the value does not match its encoding, and [`Error::NoValue`] if the port is
+    /// missing.
     pub(crate) fn bytes(
         &self,
-        value: Inside<'_>,
-        port: Option<Reading>,
+        value: NestedPayload<'_>,
+        port: Option<RawValue>,
         work: &mut Work<'_>,
     ) -> Result<Vec<u8>, Error> {
         let size = match value {
-            Inside::Reading(Reading::Text(text)) => text.len(),
-            Inside::Reading(Reading::Bytes(bytes)) => bytes.len(),
-            Inside::Tree(Value::Array(list)) => list.len(),
+            NestedPayload::RawValue(RawValue::Text(text)) => text.len(),
+            NestedPayload::RawValue(RawValue::Bytes(bytes)) => bytes.len(),
+            NestedPayload::Tree(Value::Array(list)) => list.len(),
             _ => 0,
         };
-        work.spend(if matches!(value, Inside::Tree(_)) { prices::STEP } else { prices::PARSE_BYTE }, size)?;
+        work.spend(if matches!(value, NestedPayload::Tree(_)) { prices::STEP } else { prices::PARSE_BYTE }, size)?;
         let mut bytes = self.decoded(value)?;
-        if self.mapping.wants_port() {
+        if self.mapping.expects_port() {
             let port = port.ok_or(Error::NoValue)?;
             let number = port.number().and_then(|number| u8::try_from(number.floor()).ok());
-            bytes.insert(0, number.ok_or_else(|| Error::InvalidValue { needed: "a port", found: port.shown() })?);
+            bytes.insert(0, number.ok_or_else(|| Error::InvalidValue { needed: "a port", found: port.describe() })?);
         }
         if bytes.len() > PAYLOAD_BYTES_MAX {
             return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
@@ -131,17 +135,17 @@ impl Content {
         Ok(bytes)
     }
 
-    /// Where the port is.
+    /// Returns the selector of the port if the inner mapping expects one.
     pub(crate) fn port(&self) -> Option<&Selector> {
-        self.port.as_ref().filter(|_| self.mapping.wants_port())
+        self.port.as_ref().filter(|_| self.mapping.expects_port())
     }
 
-    fn decoded(&self, value: Inside<'_>) -> Result<Vec<u8>, Error> {
+    fn decoded(&self, value: NestedPayload<'_>) -> Result<Vec<u8>, Error> {
         let (needed, decoded) = match (self.encoding, value) {
-            (Encoding::None, Inside::Reading(Reading::Text(text))) => return Ok(text.clone().into_bytes()),
-            (Encoding::None, Inside::Reading(Reading::Bytes(bytes))) => return Ok(bytes.clone()),
+            (Encoding::None, NestedPayload::RawValue(RawValue::Text(text))) => return Ok(text.clone().into_bytes()),
+            (Encoding::None, NestedPayload::RawValue(RawValue::Bytes(bytes))) => return Ok(bytes.clone()),
             (Encoding::Base64, value) => {
-                // MIME breaks lines (RFC 2045).
+                // MIME inserts line breaks (RFC 2045).
                 let digits = value.text().map(|text| text.split_ascii_whitespace().collect::<String>());
                 ("base64", digits.and_then(|digits| base64::decode(&digits)))
             }
@@ -149,32 +153,32 @@ impl Content {
                 let digits = value.text().map(|text| text.split([' ', ':', '-']).collect::<String>());
                 ("hexadecimal digits", digits.and_then(|digits| hex::decode(digits).ok()))
             }
-            (Encoding::Registers, value) => ("an array of numbers of 16 bits", value.words(2)),
-            (Encoding::Bytes, value) => ("an array of numbers of 8 bits", value.words(1)),
-            (Encoding::None, _) => ("text, bytes or a part of the tree", None),
+            (Encoding::Registers, value) => ("an array of 16-bit integers", value.words(2)),
+            (Encoding::Bytes, value) => ("an array of 8-bit integers", value.words(1)),
+            (Encoding::None, _) => ("a string, bytes or a subtree", None),
         };
-        decoded.ok_or_else(|| Error::InvalidValue { needed, found: value.shown() })
+        decoded.ok_or_else(|| Error::InvalidValue { needed, found: value.describe() })
     }
 }
 
-/// What a message holds.
+/// A nested payload as it appears in its envelope.
 #[derive(Clone, Copy)]
-pub(crate) enum Inside<'a> {
-    Reading(&'a Reading),
+pub(crate) enum NestedPayload<'a> {
+    RawValue(&'a RawValue),
     /// An array or an object.
     Tree(&'a Value),
 }
 
-impl<'a> Inside<'a> {
+impl<'a> NestedPayload<'a> {
     fn text(self) -> Option<&'a str> {
         match self {
-            Self::Reading(Reading::Text(text)) => Some(text),
-            Self::Reading(Reading::Bytes(bytes)) => std::str::from_utf8(bytes).ok(),
+            Self::RawValue(RawValue::Text(text)) => Some(text),
+            Self::RawValue(RawValue::Bytes(bytes)) => std::str::from_utf8(bytes).ok(),
             _ => None,
         }
     }
 
-    /// Numbers of so many bytes, the high byte first. Registers may be written with a sign.
+    /// Converts an array of integers to big-endian words of `width` bytes. The integers may be signed.
     fn words(self, width: usize) -> Option<Vec<u8>> {
         let Self::Tree(Value::Array(list)) = self else { return None };
         let mut bytes = Vec::with_capacity(list.len().saturating_mul(width));
@@ -195,9 +199,9 @@ impl<'a> Inside<'a> {
         Some(bytes)
     }
 
-    fn shown(self) -> String {
+    fn describe(self) -> String {
         match self {
-            Self::Reading(reading) => reading.shown(),
+            Self::RawValue(raw_value) => raw_value.describe(),
             Self::Tree(Value::Array(list)) => format!("an array of {} elements", list.len()),
             Self::Tree(_) => "an object".to_owned(),
         }

@@ -1,4 +1,4 @@
-//! Members of a JSON document, with errors that say where.
+//! Typed access to the members of a JSON object, with errors that carry a JSON pointer.
 use crate::{
     error::Error,
     json::Value,
@@ -7,7 +7,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// An object of the document at a JSON pointer.
+/// An object in a mapping document, together with its JSON pointer.
 #[derive(Clone, Copy)]
 pub(crate) struct Members<'a> {
     at: &'a str,
@@ -15,12 +15,17 @@ pub(crate) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
+    /// Wraps the object at the JSON pointer `at`.
+    ///
     /// # Errors
-    /// [`Error::InvalidMapping`] if the value is no object, or has other members than `known`.
+    /// Returns [`Error::InvalidMapping`] if the value is not an object or has a member that is not in `known`.
     pub(crate) fn new(value: &'a Value, at: &'a str, known: &[&str]) -> Result<Self, Error> {
         let members = value.as_object().ok_or_else(|| Error::mapping(at, "must be an object"))?;
         if let Some(name) = members.keys().find(|name| !known.contains(&name.as_str())) {
-            return Err(Error::mapping(format!("{at}/{name}"), format!("unknown; known are {}", known.join(", "))));
+            return Err(Error::mapping(
+                format!("{at}/{name}"),
+                format!("unknown member; expected one of {}", known.join(", ")),
+            ));
         }
         Ok(Self { at, members })
     }
@@ -38,7 +43,7 @@ impl<'a> Members<'a> {
     }
 
     pub(crate) fn text(&self, name: &str) -> Result<Option<&'a str>, Error> {
-        self.typed(name, "must be text", Value::as_text)
+        self.typed(name, "must be a string", Value::as_text)
     }
 
     pub(crate) fn flag(&self, name: &str) -> Result<bool, Error> {
@@ -49,17 +54,17 @@ impl<'a> Members<'a> {
         self.typed(name, "must be an array", Value::as_array)
     }
 
-    /// A whole number from 0 to `max`.
+    /// Returns the member as an integer from 0 to `max`.
     pub(crate) fn count(&self, name: &str, max: usize) -> Result<Option<usize>, Error> {
         let Some(value) = self.get(name) else { return Ok(None) };
         let number = value.as_number().and_then(Decimal::to_integer).and_then(|number| usize::try_from(number).ok());
         match number.filter(|number| *number <= max) {
             Some(number) => Ok(Some(number)),
-            None => Err(self.wrong(name, format!("must be a whole number up to {max}"))),
+            None => Err(self.invalid(name, format!("must be an integer from 0 to {max}"))),
         }
     }
 
-    /// A number, or text of one, or of two with `/` between them.
+    /// Returns the member as a rational. It may be a number, a numeric string, or a fraction such as `"1/3"`.
     pub(crate) fn rational(&self, name: &str) -> Result<Option<Rational>, Error> {
         let Some(value) = self.get(name) else { return Ok(None) };
         let number = match value {
@@ -67,21 +72,21 @@ impl<'a> Members<'a> {
             Value::Text(text) => Rational::parse(text),
             _ => Err(Error::NoValue),
         };
-        let number = number.map_err(|_| self.wrong(name, "must be a number, or text such as \"1/3\""))?;
+        let number = number.map_err(|_| self.invalid(name, "must be a number or a string such as \"1/3\""))?;
         if number.bits() > CONSTANT_BITS_MAX {
-            return Err(self.wrong(name, "has too many digits, or too large an exponent"));
+            return Err(self.invalid(name, "has too many digits or too large an exponent"));
         }
         Ok(Some(number.reduced()))
     }
 
-    pub(crate) fn wrong(&self, name: &str, reason: impl Into<String>) -> Error {
+    pub(crate) fn invalid(&self, name: &str, reason: impl Into<String>) -> Error {
         Error::mapping(self.at(name), reason)
     }
 
     fn typed<T>(&self, name: &str, reason: &str, read: impl Fn(&'a Value) -> Option<T>) -> Result<Option<T>, Error> {
         match self.get(name) {
             None => Ok(None),
-            Some(value) => read(value).map(Some).ok_or_else(|| self.wrong(name, reason)),
+            Some(value) => read(value).map(Some).ok_or_else(|| self.invalid(name, reason)),
         }
     }
 }

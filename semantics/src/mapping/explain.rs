@@ -1,6 +1,6 @@
-//! What became of each rule: for authors of mappings.
+//! Rule-by-rule diagnostics for mapping authors.
 use super::{
-    Observation, Said,
+    DecodedPayload, Observation,
     selector::{RecordSelector, Scope, Selector},
 };
 use crate::{
@@ -8,60 +8,60 @@ use crate::{
     error::Error,
     json::{self, Value},
     jsonpath::{Path, Step},
-    meter::{Counter, Work},
-    reading::Reading,
+    meter::{Work, WorkCounter},
+    raw_value::RawValue,
     senml::Record,
     text,
 };
 use alloy_primitives::B256;
 
-/// A run of a mapping, rule by rule.
+/// A trace of one run of a mapping.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Explained {
-    /// What the payload says.
-    pub said: Result<Said, Error>,
-    /// Each time that a rule was applied, in order.
-    pub applied: Vec<Applied>,
-    /// Rules that were never applied, as JSON pointers: nothing that they are about was in the payload.
+pub struct Explanation {
+    /// The result of decoding the payload.
+    pub result: Result<DecodedPayload, Error>,
+    /// Each application of a rule, in order.
+    pub applied: Vec<RuleApplication>,
+    /// The JSON pointers of the rules that were never applied, because the payload contained nothing that they select.
     pub unused: Vec<String>,
 }
 
 /// One application of a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Applied {
-    /// JSON pointer into the mapping.
+pub struct RuleApplication {
+    /// The JSON pointer of the rule within the mapping.
     pub rule: String,
-    /// IRI of the property; empty for what is inside a message.
+    /// The IRI of the property. It is empty for a nested payload.
     pub property: String,
-    /// Where the rule looked, and what was there.
+    /// Each selector of the rule, with a description of the value that it selected.
     pub found: Vec<(String, String)>,
-    /// What became of it.
-    pub outcome: Outcome,
+    /// The result of the application.
+    pub outcome: RuleOutcome,
 }
 
-/// What became of a rule.
+/// The result of applying a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// It observed something.
+pub enum RuleOutcome {
+    /// The rule produced an observation.
     Observed {
-        /// For people to read, with its unit.
+        /// The value and its unit, formatted for display.
         value: String,
-        /// RFC 3339, in UTC.
+        /// The observation time, as an RFC 3339 timestamp in UTC.
         time: String,
-        /// What it is about.
+        /// The subjects of the observation.
         subjects: Vec<B256>,
     },
-    /// It was read: what is inside a message.
-    Opened,
-    /// There was no value.
+    /// A nested payload was decoded.
+    ContentDecoded,
+    /// The payload has no value for the rule.
     NoValue,
-    /// Its condition does not hold.
-    Condition,
-    /// The value does not count.
-    LeftOut(Error),
+    /// The rule was skipped because its condition is false.
+    ConditionFalse,
+    /// The value was rejected.
+    ValueRejected(Error),
 }
 
-impl Outcome {
+impl RuleOutcome {
     pub(super) fn observed(observation: &Observation, subjects: Vec<B256>) -> Self {
         let value = observation.to_value("").get("value").map(json::write).unwrap_or_default();
         let value = format!("{value} {}", observation.unit).trim_end().to_owned();
@@ -69,56 +69,60 @@ impl Outcome {
     }
 }
 
-impl Applied {
+impl RuleApplication {
     pub(super) fn new<'s>(
         rule: String,
         property: String,
         selectors: impl Iterator<Item = &'s Selector>,
         scope: Scope<'_>,
-        outcome: Outcome,
+        outcome: RuleOutcome,
     ) -> Self {
-        let found = selectors.map(|selector| (selector.to_string(), there(selector, scope))).collect();
+        let found = selectors.map(|selector| (selector.to_string(), describe_selection(selector, scope))).collect();
         Self { rule, property, found, outcome }
     }
 }
 
-impl Applied {
-    /// No record has the name that the rule wants.
+impl RuleApplication {
+    /// Reports that no record matches the rule's selector.
     pub(super) fn without_record(rule: String, property: String, selector: &RecordSelector, pack: &[Record]) -> Self {
-        let names = listed(pack.iter().map(|record| record.name.as_str()));
-        let there =
-            if pack.is_empty() { "no records".to_owned() } else { format!("no such record; there are {names}") };
+        let names = join_names(pack.iter().map(|record| record.name.as_str()));
+        let describe_selection = if pack.is_empty() {
+            "no records".to_owned()
+        } else {
+            format!("no matching record; available records: {names}")
+        };
         let selector = Selector::Record(selector.clone()).to_string();
-        Self { rule, property, found: vec![(selector, there)], outcome: Outcome::NoValue }
+        Self { rule, property, found: vec![(selector, describe_selection)], outcome: RuleOutcome::NoValue }
     }
 }
 
-impl Applied {
-    /// No line looks as the rule wants.
+impl RuleApplication {
+    /// Reports that no line matches the rule's pattern.
     pub(super) fn without_line(rule: String, property: String, selector: &Selector, payload: &[u8]) -> Self {
         let text = text::decoded(payload);
         let first = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-        let there = format!("no line looks so; the first is {}", Reading::Text(first.to_owned()).shown());
-        Self { rule, property, found: vec![(selector.to_string(), there)], outcome: Outcome::NoValue }
+        let describe_selection =
+            format!("no matching line; the first line is {}", RawValue::Text(first.to_owned()).describe());
+        Self { rule, property, found: vec![(selector.to_string(), describe_selection)], outcome: RuleOutcome::NoValue }
     }
 }
 
-/// What is at a selector.
-fn there(selector: &Selector, scope: Scope<'_>) -> String {
+/// Describes the value that a selector selects.
+fn describe_selection(selector: &Selector, scope: Scope<'_>) -> String {
     if let (Selector::Tree(path), Scope::Tree { root, current, .. }) = (selector, scope)
         && path.find(root, current).is_none()
     {
-        return missing(path, root, current);
+        return describe_missing(path, root, current);
     }
-    match scope.select(selector, &mut Work::new(&mut Counter::default())) {
-        Ok(Some(reading)) => reading.shown(),
+    match scope.select(selector, &mut Work::new(&mut WorkCounter::default())) {
+        Ok(Some(raw_value)) => raw_value.describe(),
         Ok(None) => "nothing".to_owned(),
         Err(error) => error.to_string(),
     }
 }
 
-/// How far a path leads, and what is there instead.
-fn missing(path: &Path, root: &Value, current: &Value) -> String {
+/// Describes where a path fails to resolve and what the document contains at that point.
+fn describe_missing(path: &Path, root: &Value, current: &Value) -> String {
     let (mut at, mut value) =
         (Path { relative: path.relative, steps: Vec::new() }, if path.relative { current } else { root });
     for step in &path.steps {
@@ -134,24 +138,24 @@ fn missing(path: &Path, root: &Value, current: &Value) -> String {
         Some(Step::Index(index)) => format!("no element {index} in {at}"),
         Some(filter @ Step::Where { .. }) => {
             let filter = Path { relative: true, steps: vec![filter.clone()] };
-            format!("no element of {at} fits {filter}")
+            format!("no element of {at} matches {filter}")
         }
         None => "nothing".to_owned(),
     };
     match value {
         Value::Object(members) if !members.is_empty() => {
-            format!("nothing: {wanted}; there are {}", listed(members.keys().map(String::as_str)))
+            format!("nothing: {wanted}; available members: {}", join_names(members.keys().map(String::as_str)))
         }
         Value::Array(elements) => format!("nothing: {wanted}, an array of {} elements", elements.len()),
         _ => format!("nothing: {wanted}"),
     }
 }
 
-fn listed<'n>(mut names: impl Iterator<Item = &'n str>) -> String {
+fn join_names<'n>(mut names: impl Iterator<Item = &'n str>) -> String {
     let first: Vec<_> = names.by_ref().take(NAMES_MAX).collect();
     let more = if names.next().is_some() { ", ..." } else { "" };
     format!("{}{more}", first.join(", "))
 }
 
-/// Names that a message lists.
+/// The maximum number of names listed in a diagnostic.
 const NAMES_MAX: usize = 20;

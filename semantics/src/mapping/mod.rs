@@ -1,23 +1,23 @@
-//! Mappings: how payloads of one format say what a model's properties are.
+//! Mappings, which decode payloads of one format into the properties of a model.
 //!
 //! ```text
 //!  document ──compile──► rules ─┐            each rule: select ─ absent? ─ enum ─ scale, add ─ unit ─► observation
 //!                               ├─ run ────────►  when, time, subject
-//!  payload ──read by format─────┘  write      ◄── the same rules, backwards
-//!     └─ a message with another payload inside: opened, and read by the mapping inside the mapping
+//!  payload ──parse by format────┘  write      ◄── the same rules, inverted
+//!     └─ an envelope: its nested payload is extracted and decoded by the inner mapping
 //! ```
 //!
-//! The language is described in `docs/mappings.md`.
+//! The mapping language is described in `docs/reference/mappings.md`.
 mod compile;
 mod condition;
 mod content;
+mod decoded;
 mod document;
 mod explain;
 mod observation;
 mod operand;
 mod rule;
 mod run;
-mod said;
 mod selector;
 mod setting;
 mod subject;
@@ -26,10 +26,10 @@ mod time;
 mod unit;
 mod write;
 
+pub use decoded::{DecodedPayload, ValueRejected};
 pub(crate) use document::Members;
-pub use explain::{Applied, Explained, Outcome};
+pub use explain::{Explanation, RuleApplication, RuleOutcome};
 pub use observation::Observation;
-pub use said::{LeftOut, Said};
 
 use crate::{
     abi::Signature,
@@ -38,13 +38,13 @@ use crate::{
     meter::{Meter, prices},
     model::Model,
     protobuf::Schema,
-    text::Lines,
+    text::LinePatterns,
 };
 use alloy_primitives::B256;
 use content::Content;
 use rule::Rule;
 
-/// What payloads look like.
+/// The format of a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// JSON.
@@ -55,15 +55,15 @@ pub enum Format {
     SenmlJson,
     /// SenML in CBOR.
     SenmlCbor,
-    /// Bit fields.
+    /// A binary layout of bit fields.
     Binary,
-    /// EPCIS 2.0 events in JSON-LD.
+    /// EPCIS events in JSON-LD or XML.
     Epcis,
-    /// A log of a contract.
+    /// An event log of a contract.
     AbiEvent,
-    /// A call of a contract.
+    /// The calldata of a contract call.
     AbiCall,
-    /// Protocol Buffers, by a schema in the mapping.
+    /// Protocol Buffers, decoded with a schema that the mapping contains.
     Protobuf,
     /// Sparkplug B.
     Sparkplug,
@@ -73,12 +73,12 @@ pub enum Format {
     MessagePack,
     /// XML.
     Xml,
-    /// Telegrams of M-Bus meters.
+    /// M-Bus telegrams.
     MBus,
 }
 
 impl Format {
-    /// Work of reading a byte of a payload of this format.
+    /// Returns the cost of parsing one payload byte, in work units.
     pub(crate) const fn byte_price(self) -> u64 {
         match self {
             Self::Cbor
@@ -94,12 +94,12 @@ impl Format {
         }
     }
 
-    /// Whether a payload is a list of named records.
+    /// Returns whether a payload is a list of named records.
     pub(crate) const fn has_records(self) -> bool {
         matches!(self, Self::SenmlJson | Self::SenmlCbor | Self::Sparkplug | Self::MBus)
     }
 
-    /// All formats, by their numbers in the interface.
+    /// All formats, in the order of the ABI enum.
     pub const ALL: [Self; 14] = [
         Self::Json,
         Self::Cbor,
@@ -117,7 +117,7 @@ impl Format {
         Self::MBus,
     ];
 
-    /// Its name in documents.
+    /// Returns the format's name in mapping documents.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Json => "Json",
@@ -137,8 +137,8 @@ impl Format {
         }
     }
 
-    /// A format by its name.
-    pub fn of(name: &str) -> Option<Self> {
+    /// Returns the format with the given name.
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|format| format.name() == name)
     }
 }
@@ -149,72 +149,82 @@ pub struct Mapping {
     format: Format,
     model: Model,
     rules: Vec<Rule>,
-    /// Of binary payloads.
+    /// The layout, for binary payloads.
     layout: Option<Layout>,
-    /// Fields that stand in rules of binary payloads; their names are `@` and their positions.
+    /// The binary fields that are defined inline in rules. Each is named `@` followed by its index.
     inline: Vec<Field>,
-    /// Of events and calls.
+    /// The signature, for events and calls.
     signature: Option<Signature>,
-    /// Of Protocol Buffers.
+    /// The schema, for Protocol Buffers.
     schema: Option<Schema>,
-    /// Of text.
-    lines: Lines,
-    /// What is inside a message.
+    /// The line patterns, for text.
+    lines: LinePatterns,
+    /// The nested payload, for envelopes.
     content: Option<Box<Content>>,
 }
 
 impl Mapping {
-    /// Checks and compiles a mapping document.
+    /// Validates and compiles a mapping document.
     ///
     /// # Errors
-    /// [`Error::InvalidMapping`] with the place in the document and what to change; [`Error::LimitExceeded`].
+    /// Returns [`Error::InvalidMapping`] with the location and a description of the first problem, or an error if a
+    /// limit is exceeded.
     pub fn compile(model: &Model, format: Format, program: &[u8]) -> Result<Self, Error> {
         compile::compile(model, format, program)
     }
 
-    /// What payloads it reads.
+    /// Returns the format of the payloads that the mapping decodes.
     pub fn format(&self) -> Format {
         self.format
     }
 
-    /// What it reads them into.
+    /// Returns the model that the mapping targets.
     pub fn model(&self) -> &Model {
         &self.model
     }
 
-    /// The event or function that it reads.
+    /// Returns the signature of the event or function, for ABI mappings.
     pub fn signature(&self) -> Option<&Signature> {
         self.signature.as_ref()
     }
 
-    /// Whether the first byte of a payload is the LoRaWAN port.
-    pub fn wants_port(&self) -> bool {
+    /// Returns whether the mapping expects the LoRaWAN port as the first payload byte.
+    pub fn expects_port(&self) -> bool {
         self.layout.as_ref().is_some_and(|layout| layout.port)
     }
 
-    /// Reads a payload. `subject` is what observations are about unless the mapping says; `now_ms` (unix milliseconds) is
-    /// their time unless the payload says. A value that is wrong does not count; the others do.
+    /// Decodes a payload into observations. An invalid value is rejected without affecting the others.
+    ///
+    /// `subject` and `now_ms` (Unix milliseconds) are the default subject and time. The mapping can override both with
+    /// values from the payload.
     ///
     /// # Errors
-    /// [`Error::MalformedPayload`] for what is not of the format, [`Error::NoValue`] for a missing value that is required,
-    /// [`Error::LimitExceeded`], [`Error::OutOfWork`]; the first reason if no value counts.
-    pub fn read(&self, subject: B256, payload: &[u8], now_ms: u64, meter: &mut dyn Meter) -> Result<Said, Error> {
+    /// Returns an error if the payload is malformed, a required value is missing or invalid, a limit is exceeded, or
+    /// the meter is exhausted. If values were rejected and none was accepted, returns the reason for the first
+    /// rejection.
+    pub fn read(
+        &self,
+        subject: B256,
+        payload: &[u8],
+        now_ms: u64,
+        meter: &mut dyn Meter,
+    ) -> Result<DecodedPayload, Error> {
         run::run(self, subject, payload, now_ms, meter, None)
     }
 
-    /// As [`Self::read`], and tells what became of each rule.
-    pub fn explain(&self, subject: B256, payload: &[u8], now_ms: u64, meter: &mut dyn Meter) -> Explained {
+    /// Decodes a payload like [`Self::read`] and reports the outcome of each rule.
+    pub fn explain(&self, subject: B256, payload: &[u8], now_ms: u64, meter: &mut dyn Meter) -> Explanation {
         let mut applied = Vec::new();
-        let said = run::run(self, subject, payload, now_ms, meter, Some(&mut applied));
+        let result = run::run(self, subject, payload, now_ms, meter, Some(&mut applied));
         let rules = (0..self.rules.len()).map(|position| format!("/observations/{position}"));
-        let unused = rules.filter(|rule| applied.iter().all(|step: &Applied| step.rule != *rule)).collect();
-        Explained { said, applied, unused }
+        let unused = rules.filter(|rule| applied.iter().all(|step: &RuleApplication| step.rule != *rule)).collect();
+        Explanation { result, applied, unused }
     }
 
-    /// The observations of [`Self::read`].
+    /// Decodes a payload like [`Self::read`] and returns only the observations.
     ///
     /// # Errors
-    /// As [`Self::read`].
+    /// Returns the same errors as [`Self::read`].
     pub fn normalize(
         &self,
         subject: B256,
@@ -222,14 +232,14 @@ impl Mapping {
         now_ms: u64,
         meter: &mut dyn Meter,
     ) -> Result<Vec<Observation>, Error> {
-        self.read(subject, payload, now_ms, meter).map(|said| said.observations)
+        self.read(subject, payload, now_ms, meter).map(|decoded| decoded.observations)
     }
 
-    /// Writes observations of the same model as a payload of this mapping.
+    /// Encodes observations of the same model as a payload in this mapping's format.
     ///
     /// # Errors
-    /// [`Error::InvalidMapping`] if the mapping cannot be written backwards; [`Error::Inexact`] for numbers without end where
-    /// the mapping has no `decimals`; [`Error::NoValue`] for a missing value that is required.
+    /// Returns [`Error::InvalidMapping`] if the mapping is not invertible, [`Error::Inexact`] if a number has no finite
+    /// decimal expansion and the rule has no `decimals`, and [`Error::NoValue`] if a required value is missing.
     pub fn write(&self, observations: &[Observation], meter: &mut dyn Meter) -> Result<Vec<u8>, Error> {
         write::write(self, observations, meter)
     }

@@ -1,45 +1,45 @@
-//! Canonical values.
+//! Observations and their canonical form.
 use crate::{
     error::Error,
     json::Value,
     limits::TEXT_BYTES_MAX,
     model::{Property, ValueKind, from_i256, to_i256},
     number::{Decimal, Rational, Rounding},
-    reading::{Reading, truth},
+    raw_value::{RawValue, parse_bool},
 };
 use alloy_primitives::{B256, I256, U256, hex};
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
 
-/// What somebody said about a subject, in the general form.
+/// A decoded value in canonical form, with its subject, property, unit and time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
-    /// The thing, or the asset that an event is about.
+    /// The thing or asset that the observation describes.
     pub subject: B256,
-    /// Keccak-256 of the property's IRI.
+    /// The Keccak-256 hash of the property's IRI.
     pub property: B256,
-    /// What kind of value it is.
+    /// The type of the value.
     pub kind: ValueKind,
-    /// The value of Number, Bool (0 or 1) and Position: latitude in the high, longitude in the low 128 bits, units of 1e-7
-    /// degree.
+    /// The value of a `Number`, `Bool` (0 or 1) or `Position`. A position holds the latitude in the high 128 bits and
+    /// the longitude in the low 128 bits, in units of 1e-7 degree.
     pub number: I256,
-    /// The number is a multiple of `10^exponent`.
+    /// The decimal exponent. The actual value is `number * 10^exponent`.
     pub exponent: i8,
-    /// The value of Text and Bytes.
+    /// The value of a `Text` or `Bytes` observation.
     pub data: Vec<u8>,
-    /// UCUM.
+    /// The UCUM unit.
     pub unit: String,
-    /// Unix milliseconds.
+    /// The observation time, in Unix milliseconds.
     pub time_ms: u64,
 }
 
-/// Positions are in 1e-7 degree.
+/// The decimal exponent of positions, which are stored in units of 1e-7 degree.
 const POSITION_EXPONENT: i8 = -7;
-/// A right angle, at that scale.
+/// 90 degrees, in units of 1e-7 degree.
 const RIGHT_ANGLE: i128 = 900_000_000;
 
 impl Observation {
-    /// As a value for people and tools to read.
+    /// Converts the observation to a JSON object for display.
     pub fn to_value(&self, iri: &str) -> Value {
         let text = |text: String| Value::Text(text);
         let number =
@@ -68,7 +68,8 @@ impl Observation {
         Value::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>())
     }
 
-    /// Whether it has the form in which readings of this property are kept; what [`crate::Mapping::normalize`] gives has it.
+    /// Returns whether the observation is in canonical form for `property`. This is always true for the results of
+    /// [`crate::Mapping::normalize`].
     pub fn is_canonical(&self, property: &Property) -> bool {
         let is_number = |exponent: i8| self.exponent == exponent && self.data.is_empty();
         let is_data = || self.number.is_zero() && self.exponent == 0 && self.data.len() <= TEXT_BYTES_MAX;
@@ -90,19 +91,20 @@ impl Observation {
         fits && self.property == property.id && self.kind == property.kind && self.unit == property.unit
     }
 
-    /// The number in the property's unit.
+    /// Returns the numeric value in the property's unit.
     pub(crate) fn rational(&self) -> Result<Rational, Error> {
         Ok(Decimal::new(from_i256(self.number), i32::from(self.exponent))?.to_rational())
     }
 }
 
-/// Brings a reading, already in the property's unit, into canonical form. Subject and time are the caller's to set.
+/// Converts a raw value, already in the property's unit, to a canonical observation. The caller must set the subject
+/// and time.
 ///
 /// # Errors
-/// [`Error::OutOfRange`]; [`Error::Inexact`] if `exact` and digits would be lost; [`Error::InvalidValue`] for a reading of
-/// another kind.
-pub(crate) fn observe(property: &Property, reading: &Reading, exact: bool) -> Result<Observation, Error> {
-    let kind = |needed| Error::InvalidValue { needed, found: reading.shown() };
+/// Returns [`Error::OutOfRange`] if the value is out of range, [`Error::Inexact`] if `exact` is set and rounding would
+/// be needed, and [`Error::InvalidValue`] if the value has the wrong type.
+pub(crate) fn observe(property: &Property, raw_value: &RawValue, exact: bool) -> Result<Observation, Error> {
+    let kind = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
     let mut observation = Observation {
         subject: B256::ZERO,
         property: property.id,
@@ -115,7 +117,7 @@ pub(crate) fn observe(property: &Property, reading: &Reading, exact: bool) -> Re
     };
     match property.kind {
         ValueKind::Number => {
-            let number = reading.number().ok_or_else(|| kind("a number"))?;
+            let number = raw_value.number().ok_or_else(|| kind("a number"))?;
             let rounding = if exact { Rounding::Exact } else { Rounding::HalfEven };
             let scaled = number.to_scaled(i32::from(property.exponent), rounding)?;
             let in_range = |number: &I256| (property.minimum..=property.maximum).contains(number);
@@ -124,22 +126,22 @@ pub(crate) fn observe(property: &Property, reading: &Reading, exact: bool) -> Re
             observation.exponent = property.exponent;
         }
         ValueKind::Bool => {
-            let truth = match reading {
-                Reading::Bool(truth) => Some(*truth),
-                Reading::Text(text) => truth(text),
+            let flag = match raw_value {
+                RawValue::Bool(flag) => Some(*flag),
+                RawValue::Text(text) => parse_bool(text),
                 other => other.number().and_then(|number| {
                     if number == Rational::one() { Some(true) } else { number.is_zero().then_some(false) }
                 }),
             };
-            let truth = truth.ok_or_else(|| kind("true, false, 0 or 1 (or \"enum\")"))?;
-            observation.number = if truth { I256::ONE } else { I256::ZERO };
+            let flag = flag.ok_or_else(|| kind("true, false, 0 or 1 (use \"enum\" for other codes)"))?;
+            observation.number = if flag { I256::ONE } else { I256::ZERO };
         }
-        ValueKind::Text => observation.data = bounded(reading.text()?.into_bytes())?,
+        ValueKind::Text => observation.data = bounded(raw_value.text()?.into_bytes())?,
         ValueKind::Bytes => {
-            observation.data = bounded(match reading {
-                Reading::Bytes(bytes) => bytes.clone(),
-                Reading::Text(text) => match text.strip_prefix("0x") {
-                    Some(digits) => hex::decode(digits).map_err(|_| kind("0x and hexadecimal digits"))?,
+            observation.data = bounded(match raw_value {
+                RawValue::Bytes(bytes) => bytes.clone(),
+                RawValue::Text(text) => match text.strip_prefix("0x") {
+                    Some(digits) => hex::decode(digits).map_err(|_| kind("a 0x-prefixed hexadecimal string"))?,
                     None => text.clone().into_bytes(),
                 },
                 _ => return Err(kind("bytes")),
@@ -150,23 +152,23 @@ pub(crate) fn observe(property: &Property, reading: &Reading, exact: bool) -> Re
     Ok(observation)
 }
 
-/// A position from degrees.
+/// Builds a position observation from latitude and longitude in degrees.
 ///
 /// # Errors
-/// [`Error::OutOfRange`] outside the globe.
+/// Returns [`Error::OutOfRange`] if either coordinate is out of range.
 pub(crate) fn observe_position(property: &Property, degrees: [&Rational; 2]) -> Result<Observation, Error> {
     let out_of_range = |degrees: &Rational, limit: &str| Error::OutOfRange {
         property: property.id,
         iri: property.iri.clone(),
-        value: Reading::Number(degrees.clone()).shown(),
-        limit: format!("beyond {limit} degrees"),
+        value: RawValue::Number(degrees.clone()).describe(),
+        limit: format!("outside ±{limit} degrees, the range"),
     };
     let mut scaled = [0i128; 2];
     for ((slot, degrees), limit) in scaled.iter_mut().zip(degrees).zip([RIGHT_ANGLE, RIGHT_ANGLE.saturating_mul(2)]) {
         let number = degrees.to_scaled(i32::from(POSITION_EXPONENT), Rounding::HalfEven)?;
         let number = i128::try_from(number).ok().filter(|number| number.unsigned_abs() <= limit.unsigned_abs());
-        let shown = if limit == RIGHT_ANGLE { "90" } else { "180" };
-        *slot = number.ok_or_else(|| out_of_range(degrees, shown))?;
+        let bound = if limit == RIGHT_ANGLE { "90" } else { "180" };
+        *slot = number.ok_or_else(|| out_of_range(degrees, bound))?;
     }
     let [latitude, longitude] = scaled;
     Ok(Observation {
@@ -181,25 +183,25 @@ pub(crate) fn observe_position(property: &Property, degrees: [&Rational; 2]) -> 
     })
 }
 
-/// Which limit of its property a value breaks.
+/// Builds the error that names the bound that a value violates.
 fn out_of_range(property: &Property, scaled: BigInt) -> Error {
     let is_above = scaled > from_i256(property.maximum);
-    let shown = |number: BigInt| match Decimal::new(number, i32::from(property.exponent)) {
-        Ok(number) => Reading::Number(number.to_rational()).shown(),
-        Err(_) => "a number of too many digits".to_owned(),
+    let describe = |number: BigInt| match Decimal::new(number, i32::from(property.exponent)) {
+        Ok(number) => RawValue::Number(number.to_rational()).describe(),
+        Err(_) => "a number with too many digits".to_owned(),
     };
-    let limit = shown(from_i256(if is_above { property.maximum } else { property.minimum }));
+    let limit = describe(from_i256(if is_above { property.maximum } else { property.minimum }));
     let side = if is_above { format!("above {limit}, the maximum") } else { format!("below {limit}, the minimum") };
-    Error::OutOfRange { property: property.id, iri: property.iri.clone(), value: shown(scaled), limit: side }
+    Error::OutOfRange { property: property.id, iri: property.iri.clone(), value: describe(scaled), limit: side }
 }
 
-/// Latitude in the high, longitude in the low 128 bits.
+/// Packs the latitude into the high 128 bits and the longitude into the low 128 bits.
 fn pack(latitude: i128, longitude: i128) -> I256 {
     let high = U256::from_be_slice(&latitude.to_be_bytes()).wrapping_shl(128);
     I256::from_raw(high | U256::from_be_slice(&longitude.to_be_bytes()))
 }
 
-/// Latitude and longitude of a position, in units of 1e-7 degree.
+/// Unpacks a position into latitude and longitude, in units of 1e-7 degree.
 pub(crate) fn unpack(number: I256) -> (i128, i128) {
     let bytes = number.to_be_bytes::<32>();
     let half = |from: usize| {
@@ -216,10 +218,10 @@ fn bounded(bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Counter, Format, Mapping, Model};
+    use crate::{Format, Mapping, Model, WorkCounter};
 
     #[test]
-    fn what_a_mapping_gives_is_canonical_and_anything_beside_it_is_not() {
+    fn decoded_observations_are_canonical_and_altered_ones_are_not() {
         let model = br#"{"iri":"urn:m","properties":[
             {"iri":"urn:t","unit":"Cel","exponent":-1,"minimum":-40,"maximum":85},
             {"iri":"urn:p","kind":"Position","unit":"deg"}, {"iri":"urn:b","kind":"Bool"}, {"iri":"urn:s","kind":"Text"}]}"#;
@@ -228,24 +230,25 @@ mod tests {
             {"property":"urn:p","position":{"latitude":"$.y","longitude":"$.x"}},{"property":"urn:s","value":"$.s"}]}"#;
         let mapping = Mapping::compile(&model, Format::Json, program).unwrap();
         let payload = br#"{"t":21.5,"b":true,"x":-180,"y":90,"s":"on"}"#;
-        let found = mapping.normalize(B256::ZERO, payload, 7, &mut Counter::default()).unwrap();
+        let found = mapping.normalize(B256::ZERO, payload, 7, &mut WorkCounter::default()).unwrap();
         assert_eq!(found.len(), 4);
-        let property_of =
-            |seen: &Observation| model.properties().iter().find(|known| known.id == seen.property).unwrap();
+        let property_of = |observation: &Observation| {
+            model.properties().iter().find(|known| known.id == observation.property).unwrap()
+        };
         let changes: [fn(&mut Observation); 6] = [
-            |seen| seen.exponent = 1,
-            |seen| seen.number = I256::MAX,
-            |seen| seen.unit.push('x'),
-            |seen| seen.data = vec![0xff],
-            |seen| seen.property = B256::ZERO,
-            |seen| seen.kind = ValueKind::Bytes,
+            |observation| observation.exponent = 1,
+            |observation| observation.number = I256::MAX,
+            |observation| observation.unit.push('x'),
+            |observation| observation.data = vec![0xff],
+            |observation| observation.property = B256::ZERO,
+            |observation| observation.kind = ValueKind::Bytes,
         ];
-        for seen in found {
-            assert!(seen.is_canonical(property_of(&seen)), "{seen:?}");
-            for (place, change) in changes.iter().enumerate() {
-                let mut other = seen.clone();
+        for observation in found {
+            assert!(observation.is_canonical(property_of(&observation)), "{observation:?}");
+            for (index, change) in changes.iter().enumerate() {
+                let mut other = observation.clone();
                 change(&mut other);
-                assert!(!other.is_canonical(property_of(&seen)), "{place}: {other:?}");
+                assert!(!other.is_canonical(property_of(&observation)), "{index}: {other:?}");
             }
         }
     }

@@ -1,7 +1,7 @@
-//! Operands: a value from a payload, with what the mapping does to it before it has a unit.
+//! Operands: values taken from a payload and transformed, before unit conversion.
 use super::{
     document::Members,
-    selector::{Context, Scope, Selector, part},
+    selector::{CompileContext, Scope, Selector, part},
     table::Table,
 };
 use crate::{
@@ -11,21 +11,22 @@ use crate::{
     json::Value,
     meter::{Work, prices},
     number::{Decimal, Rational},
-    reading::{Reading, with_point},
-    text::{Pattern, compare},
+    raw_value::{RawValue, with_point},
+    text::{Pattern, charge_match},
 };
 
-/// A value, how it is found and what is done to it: match, point, absent, default, enum, table, scale, add, in this order.
+/// A value source and its transformations. They are applied in this order: `match`, `point`, `absent`, `default`,
+/// `enum`, `table`, `scale`, `add`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Operand {
-    pub(crate) source: Source,
-    /// Takes the value out of a text.
+    pub(crate) source: OperandSource,
+    /// The `match` pattern that extracts the value from a string.
     pub(crate) part: Option<Pattern>,
-    /// The decimal point of numbers in text.
+    /// The decimal separator of numbers in strings.
     pub(crate) point: Option<char>,
-    /// Stands for a value that is not there.
-    default: Option<Reading>,
-    absent: Vec<Reading>,
+    /// The value to use if the payload has none.
+    default: Option<RawValue>,
+    absent: Vec<RawValue>,
     pub(crate) names: Option<Enumeration>,
     pub(crate) table: Option<Table>,
     pub(crate) scale: Option<Rational>,
@@ -33,21 +34,31 @@ pub(crate) struct Operand {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum OperandSource {
     Select(Selector),
     Compute { expression: Expression, inputs: Vec<Operand> },
-    Constant(Reading),
+    Constant(RawValue),
 }
 
-/// Codes and what they stand for.
+/// An `enum` table that maps codes to values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Enumeration {
-    pub(crate) codes: Vec<(String, Reading)>,
-    /// Any other code. `Some(None)`: no value.
-    otherwise: Option<Option<Reading>>,
+    pub(crate) codes: Vec<(String, RawValue)>,
+    otherwise: UnknownCode,
 }
 
-/// Members of an operand.
+/// The handling of a code that an [`Enumeration`] does not list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum UnknownCode {
+    /// Reject the value. This is the default.
+    Reject,
+    /// Yield no value (`"otherwise": null`).
+    Skip,
+    /// Yield a fallback value.
+    Replace(RawValue),
+}
+
+/// The members that an operand may have.
 pub(crate) const OPERAND: [&str; 13] = [
     "value",
     "compute",
@@ -65,49 +76,53 @@ pub(crate) const OPERAND: [&str; 13] = [
 ];
 
 impl Operand {
-    /// Reads an operand from members of a rule.
-    pub(crate) fn compile(members: Members<'_>, context: &mut Context<'_>) -> Result<Self, Error> {
+    /// Compiles an operand from the members of a rule.
+    pub(crate) fn compile(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         let source = match (members.get("value"), members.text("compute")?, members.get("constant")) {
-            (Some(value), None, None) => Source::Select(context.selector(value, &members.at("value"))?),
+            (Some(value), None, None) => OperandSource::Select(context.selector(value, &members.at("value"))?),
             (None, Some(text), None) => {
-                let expression = Expression::parse(text).map_err(|reason| members.wrong("compute", reason))?;
-                Source::Compute { inputs: inputs(members, &expression, context)?, expression }
+                let expression = Expression::parse(text).map_err(|reason| members.invalid("compute", reason))?;
+                OperandSource::Compute { inputs: inputs(members, &expression, context)?, expression }
             }
             (None, None, Some(value)) => {
-                let constant = Reading::from_value(value).ok().flatten();
-                Source::Constant(
-                    constant.ok_or_else(|| members.wrong("constant", "must be a number, text or truth value"))?,
+                let constant = RawValue::from_value(value).ok().flatten();
+                OperandSource::Constant(
+                    constant.ok_or_else(|| members.invalid("constant", "must be a number, string or boolean"))?,
                 )
             }
             _ => {
-                return Err(
-                    members.wrong("value", "exactly one of value, compute, constant and position must be there")
-                );
+                return Err(members.invalid("value", "exactly one of value, compute, constant or position is required"));
             }
         };
         Self::from(source, members)
     }
 
-    /// Reads an operand whose selector is the member `name`, if there is such.
-    pub(crate) fn of(members: Members<'_>, name: &str, context: &mut Context<'_>) -> Result<Self, Error> {
+    /// Compiles an operand whose selector is the member `name`. Without that member, falls back to [`Self::compile`].
+    pub(crate) fn with_selector(
+        members: Members<'_>,
+        name: &str,
+        context: &mut CompileContext<'_>,
+    ) -> Result<Self, Error> {
         match members.get(name) {
             None => Self::compile(members, context),
-            Some(value) if is_operand(value) => Self::alone(value, &members.at(name), context),
-            Some(value) => Self::from(Source::Select(context.selector(value, &members.at(name))?), members),
+            Some(value) if is_operand(value) => Self::standalone(value, &members.at(name), context),
+            Some(value) => Self::from(OperandSource::Select(context.selector(value, &members.at(name))?), members),
         }
     }
 
-    fn from(source: Source, members: Members<'_>) -> Result<Self, Error> {
+    fn from(source: OperandSource, members: Members<'_>) -> Result<Self, Error> {
         let default = members.get("default").map(|value| {
-            let reading = Reading::from_value(value).ok().flatten();
-            reading.ok_or_else(|| members.wrong("default", "must be a number, text or truth value"))
+            let raw_value = RawValue::from_value(value).ok().flatten();
+            raw_value.ok_or_else(|| members.invalid("default", "must be a number, string or boolean"))
         });
         let point = match members.text("point")? {
             None => None,
             Some(".") => Some('.'),
             Some(",") => Some(','),
             Some(_) => {
-                return Err(members.wrong("point", "must be \",\" or \".\": the decimal point of numbers in text"));
+                return Err(
+                    members.invalid("point", "must be \",\" or \".\", the decimal separator of numbers in strings")
+                );
             }
         };
         Ok(Self {
@@ -123,18 +138,18 @@ impl Operand {
         })
     }
 
-    /// Reads an operand that stands alone: a selector, or an object with members of an operand.
-    pub(crate) fn alone(value: &Value, at: &str, context: &mut Context<'_>) -> Result<Self, Error> {
+    /// Compiles a standalone operand, which is either a selector or an object with operand members.
+    pub(crate) fn standalone(value: &Value, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if is_operand(value) {
             return Self::compile(Members::new(value, at, &OPERAND)?, context);
         }
         context.selector(value, at).map(Self::plain)
     }
 
-    /// What is at a selector, as it is.
+    /// Creates an operand that returns the selected value unchanged.
     pub(crate) fn plain(selector: Selector) -> Self {
         Self {
-            source: Source::Select(selector),
+            source: OperandSource::Select(selector),
             part: None,
             point: None,
             default: None,
@@ -146,14 +161,14 @@ impl Operand {
         }
     }
 
-    /// The value in a payload, or none.
-    pub(crate) fn evaluate(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<Reading>, Error> {
+    /// Evaluates the operand against a payload. Returns `None` if there is no value.
+    pub(crate) fn evaluate(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
         work.step()?;
         let raw = match &self.source {
-            Source::Select(selector) => scope.select(selector, work)?,
-            Source::Constant(reading) => Some(reading.clone()),
-            Source::Compute { expression, inputs } => {
-                expression.evaluate(&numbers(inputs, scope, work)?, work)?.map(Reading::Number)
+            OperandSource::Select(selector) => scope.select(selector, work)?,
+            OperandSource::Constant(raw_value) => Some(raw_value.clone()),
+            OperandSource::Compute { expression, inputs } => {
+                expression.evaluate(&numbers(inputs, scope, work)?, work)?.map(RawValue::Number)
             }
         };
         if let Some(raw) = &raw {
@@ -162,39 +177,40 @@ impl Operand {
         let raw = match (&self.part, raw) {
             (Some(pattern), Some(raw)) => {
                 let text = raw.text()?;
-                compare(&text, work)?;
+                charge_match(&text, work)?;
                 let found = pattern.read(&text).and_then(|values| values.first().map(|(_, value)| (*value).to_owned()));
-                found.map(Reading::Text)
+                found.map(RawValue::Text)
             }
             (_, raw) => raw,
         };
         let raw = match (self.point, raw) {
-            (Some(point), Some(Reading::Text(text))) => {
+            (Some(point), Some(RawValue::Text(text))) => {
                 work.spend(prices::SCAN_BYTE, text.len())?;
-                Some(Reading::Text(with_point(&text, point)))
+                Some(RawValue::Text(with_point(&text, point)))
             }
             (_, raw) => raw,
         };
         let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_one_of(&self.absent, work))?;
         let raw = raw.filter(|_| !is_absent);
         let Some(raw) = raw.or_else(|| self.default.clone()) else { return Ok(None) };
-        let is_text = self.names.is_none() && matches!(raw, Reading::Text(_));
+        let is_text = self.names.is_none() && matches!(raw, RawValue::Text(_));
         work.number(if is_text { 64 } else { raw.bits() })?;
-        let reading = match &self.names {
+        let raw_value = match &self.names {
             None => raw,
             Some(names) => {
                 work.spend(prices::STEP, names.codes.len())?;
-                match names.meaning(&raw)? {
-                    Some(reading) => reading,
+                match names.mapped(&raw)? {
+                    Some(raw_value) => raw_value,
                     None => return Ok(None),
                 }
             }
         };
         if self.table.is_none() && self.scale.is_none() && self.add.is_none() {
-            return Ok(Some(reading));
+            return Ok(Some(raw_value));
         }
-        let number = reading.counted(work)?;
-        let mut number = number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: reading.shown() })?;
+        let number = raw_value.metered_number(work)?;
+        let mut number =
+            number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: raw_value.describe() })?;
         if let Some(table) = &self.table {
             number = table.at(&number, work)?;
         }
@@ -204,27 +220,27 @@ impl Operand {
         if let Some(add) = &self.add {
             number = number.add(add)?;
         }
-        Ok(Some(Reading::Number(number)))
+        Ok(Some(RawValue::Number(number)))
     }
 
-    /// Where it looks.
+    /// Returns the selectors that the operand reads.
     pub(crate) fn selectors(&self) -> Vec<&Selector> {
         match &self.source {
-            Source::Select(selector) => vec![selector],
-            Source::Compute { inputs, .. } => inputs.iter().flat_map(Self::selectors).collect(),
-            Source::Constant(_) => Vec::new(),
+            OperandSource::Select(selector) => vec![selector],
+            OperandSource::Compute { inputs, .. } => inputs.iter().flat_map(Self::selectors).collect(),
+            OperandSource::Constant(_) => Vec::new(),
         }
     }
 }
 
-/// Numbers for the names of an expression.
+/// Evaluates the inputs of an expression to numbers.
 pub(crate) fn numbers(
     inputs: &[Operand],
     scope: Scope<'_>,
     work: &mut Work<'_>,
 ) -> Result<Vec<Option<Rational>>, Error> {
     let each = inputs.iter().map(|input| match input.evaluate(scope, work)? {
-        Some(reading) => reading.counted(work),
+        Some(raw_value) => raw_value.metered_number(work),
         None => Ok(None),
     });
     each.collect()
@@ -234,21 +250,21 @@ fn is_operand(value: &Value) -> bool {
     ["value", "compute", "constant"].iter().any(|name| value.get(name).is_some())
 }
 
-/// Operands for the names of an expression: from `with`, else by the name itself.
+/// Compiles one operand per variable of an expression. A variable that `with` does not define is used as a selector.
 pub(crate) fn inputs(
     members: Members<'_>,
     expression: &Expression,
-    context: &mut Context<'_>,
+    context: &mut CompileContext<'_>,
 ) -> Result<Vec<Operand>, Error> {
     let with = members.get("with");
     if let Some(names) =
-        with.map(|with| with.as_object().ok_or_else(|| members.wrong("with", "must be an object"))).transpose()?
+        with.map(|with| with.as_object().ok_or_else(|| members.invalid("with", "must be an object"))).transpose()?
         && let Some(unused) = names.keys().find(|name| !expression.names().contains(name))
     {
-        return Err(members.wrong(&format!("with/{unused}"), "is not used by the expression"));
+        return Err(members.invalid(&format!("with/{unused}"), "is not used by the expression"));
     }
     let each = expression.names().iter().map(|name| match with.and_then(|with| with.get(name)) {
-        Some(value) => Operand::alone(value, &members.at(&format!("with/{name}")), context),
+        Some(value) => Operand::standalone(value, &members.at(&format!("with/{name}")), context),
         None => context.named(name, &members.at("compute")).map(Operand::plain),
     });
     each.collect()
@@ -256,50 +272,56 @@ pub(crate) fn inputs(
 
 impl Enumeration {
     fn compile(members: Members<'_>) -> Result<Option<Self>, Error> {
-        let reading = |value: &Value, name: &str| {
-            Reading::from_value(value).map_err(|_| members.wrong(name, "must be a number, text, truth value or null"))
+        let raw_value = |value: &Value, name: &str| {
+            RawValue::from_value(value).map_err(|_| members.invalid(name, "must be a number, string, boolean or null"))
         };
-        let otherwise = members.get("otherwise").map(|value| reading(value, "otherwise")).transpose()?;
+        let otherwise = members.get("otherwise").map(|value| raw_value(value, "otherwise")).transpose()?;
         let Some(value) = members.get("enum") else {
             return match otherwise {
                 None => Ok(None),
-                Some(_) => Err(members.wrong("otherwise", "has no meaning without enum")),
+                Some(_) => Err(members.invalid("otherwise", "requires enum")),
             };
         };
-        let list = value.as_object().ok_or_else(|| members.wrong("enum", "must be an object of codes"))?;
+        let list =
+            value.as_object().ok_or_else(|| members.invalid("enum", "must be an object that maps codes to values"))?;
         let mut codes = Vec::with_capacity(list.len());
-        for (code, meaning) in list {
+        for (code, mapped) in list {
             let name = format!("enum/{code}");
-            let meaning = reading(meaning, &name)?.ok_or_else(|| members.wrong(&name, "must have a meaning"))?;
-            codes.push((normal(code), meaning));
+            let mapped = raw_value(mapped, &name)?.ok_or_else(|| members.invalid(&name, "must not be null"))?;
+            codes.push((normalize_code(code), mapped));
         }
+        let otherwise =
+            otherwise.map_or(UnknownCode::Reject, |value| value.map_or(UnknownCode::Skip, UnknownCode::Replace));
         Ok(Some(Self { codes, otherwise }))
     }
 
-    /// What a code stands for. None: no value.
-    fn meaning(&self, raw: &Reading) -> Result<Option<Reading>, Error> {
-        let code = normal(&raw.text()?);
+    /// Returns the value for a code, or `None` if the code maps to no value.
+    fn mapped(&self, raw: &RawValue) -> Result<Option<RawValue>, Error> {
+        let code = normalize_code(&raw.text()?);
         match (self.codes.iter().find(|(known, _)| *known == code), &self.otherwise) {
-            (Some((_, meaning)), _) => Ok(Some(meaning.clone())),
-            (None, Some(otherwise)) => Ok(otherwise.clone()),
-            (None, None) => Err(Error::InvalidValue { needed: "a code of the mapping's enum", found: raw.shown() }),
+            (Some((_, mapped)), _) => Ok(Some(mapped.clone())),
+            (None, UnknownCode::Replace(fallback)) => Ok(Some(fallback.clone())),
+            (None, UnknownCode::Skip) => Ok(None),
+            (None, UnknownCode::Reject) => {
+                Err(Error::InvalidValue { needed: "a code listed in the mapping's enum", found: raw.describe() })
+            }
         }
     }
 
-    /// The code of a meaning, as a number if it is one.
-    pub(crate) fn code(&self, meaning: &Reading) -> Option<Reading> {
-        let (code, _) = self.codes.iter().find(|(_, known)| known.is(meaning))?;
+    /// Returns the code for a value, parsed as a number or boolean if possible.
+    pub(crate) fn code(&self, mapped: &RawValue) -> Option<RawValue> {
+        let (code, _) = self.codes.iter().find(|(_, known)| known.loosely_equals(mapped))?;
         Some(match (code.as_str(), Decimal::parse(code)) {
-            ("true", _) => Reading::Bool(true),
-            ("false", _) => Reading::Bool(false),
-            (_, Ok(number)) => Reading::Number(number.to_rational()),
-            (text, Err(_)) => Reading::Text(text.to_owned()),
+            ("true", _) => RawValue::Bool(true),
+            ("false", _) => RawValue::Bool(false),
+            (_, Ok(number)) => RawValue::Number(number.to_rational()),
+            (text, Err(_)) => RawValue::Text(text.to_owned()),
         })
     }
 }
 
-/// One way to write a code: `0x0a`, `10` and `10.0` are the same.
-fn normal(code: &str) -> String {
+/// Normalizes a code, so that `0x0a`, `10` and `10.0` compare equal.
+fn normalize_code(code: &str) -> String {
     if let Some(digits) = code.strip_prefix("0x").filter(|digits| digits.len() <= 16)
         && let Ok(number) = u64::from_str_radix(digits, 16)
     {

@@ -1,8 +1,8 @@
-//! Rules: one property, and how a payload says what it is.
+//! Rules, each of which decodes one property from a payload.
 use super::{
     document::Members,
-    operand::{OPERAND, Operand, Source},
-    selector::{Context, Selector},
+    operand::{OPERAND, Operand, OperandSource},
+    selector::{CompileContext, Selector},
     setting::{SETTING, Setting},
     unit::RuleUnit,
 };
@@ -15,22 +15,22 @@ use crate::{
     model::{Model, ValueKind},
 };
 
-/// One entry of `observations`.
+/// A compiled entry of `observations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rule {
-    /// Position in the model.
+    /// The index of the property in the model.
     pub(crate) property: usize,
     pub(crate) value: RuleValue,
     pub(crate) unit: RuleUnit,
     pub(crate) setting: Setting,
     pub(crate) each: Option<Path>,
-    /// Without its value the payload is refused.
+    /// Whether a missing or invalid value fails the whole payload.
     pub(crate) required: bool,
-    /// Losing digits is an error.
+    /// Whether rounding is an error.
     pub(crate) exact: bool,
-    /// Digits after the point when it is written.
+    /// The number of decimal places to use when encoding.
     pub(crate) decimals: Option<i32>,
-    /// Binary fields that make it apply.
+    /// The binary fields that trigger the rule.
     pub(crate) fields: Vec<String>,
 }
 
@@ -41,7 +41,7 @@ pub(crate) enum RuleValue {
 }
 
 impl RuleValue {
-    /// Where it looks.
+    /// Returns the selectors that the value reads.
     pub(crate) fn selectors(&self) -> impl Iterator<Item = &Selector> {
         let parts = match self {
             Self::One(operand) => [Some(operand), None],
@@ -52,31 +52,31 @@ impl RuleValue {
 }
 
 impl RuleValue {
-    /// Whether it comes from an expression, not from one place.
+    /// Returns whether the value is computed by an expression.
     pub(crate) fn is_computed(&self) -> bool {
-        matches!(self, Self::One(Operand { source: Source::Compute { .. }, .. }))
+        matches!(self, Self::One(Operand { source: OperandSource::Compute { .. }, .. }))
     }
 }
 
-/// Members of a rule besides those of an operand.
+/// The members that a rule may have in addition to those of an operand.
 const RULE: [&str; 8] = ["property", "position", "unit", "each", "required", "exact", "decimals", "description"];
 
 impl Rule {
-    /// Compiles the rule at `at`; `document` has defaults for all rules.
+    /// Compiles the rule at the JSON pointer `at`. `document` provides the defaults for all rules.
     pub(crate) fn compile(
         value: &Value,
         at: &str,
         document: Members<'_>,
         model: &Model,
-        context: &mut Context<'_>,
+        context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
         let members = Members::new(value, at, &[&RULE[..], &SETTING[..], &OPERAND[..]].concat())?;
-        let iri = members.text("property")?.ok_or_else(|| members.wrong("property", "is missing"))?;
+        let iri = members.text("property")?.ok_or_else(|| members.invalid("property", "is missing"))?;
         let position = model.position(iri).ok_or_else(|| {
             let known: Vec<_> = model.properties().iter().map(|property| property.iri.as_str()).collect();
-            members.wrong("property", format!("is not a property of the model; there are {}", known.join(", ")))
+            members.invalid("property", format!("is not a property of the model; expected one of {}", known.join(", ")))
         })?;
-        let property = model.properties().get(position).ok_or_else(|| members.wrong("property", "is missing"))?;
+        let property = model.properties().get(position).ok_or_else(|| members.invalid("property", "is missing"))?;
         let each = each(members, context)?;
         context.in_each = each.is_some();
         let value = match members.get("position") {
@@ -84,14 +84,14 @@ impl Rule {
                 let at = members.at("position");
                 let parts = Members::new(position, &at, &["latitude", "longitude"])?;
                 let mut part = |name: &str| {
-                    let value = parts.get(name).ok_or_else(|| parts.wrong(name, "is missing"))?;
-                    Operand::alone(value, &parts.at(name), context)
+                    let value = parts.get(name).ok_or_else(|| parts.invalid(name, "is missing"))?;
+                    Operand::standalone(value, &parts.at(name), context)
                 };
                 RuleValue::Position { latitude: part("latitude")?, longitude: part("longitude")? }
             }
-            Some(_) => return Err(members.wrong("position", "the property is not a position")),
+            Some(_) => return Err(members.invalid("position", "the property is not a position")),
             None if property.kind == ValueKind::Position => {
-                return Err(members.wrong("position", "must be there: the property is a position"));
+                return Err(members.invalid("position", "is required because the property is a position"));
             }
             None => RuleValue::One(Operand::compile(members, context)?),
         };
@@ -110,19 +110,20 @@ impl Rule {
     }
 }
 
-/// The array whose elements a rule is about.
-pub(crate) fn each(members: Members<'_>, context: &mut Context<'_>) -> Result<Option<Path>, Error> {
+/// Compiles the `each` member, which selects the array or object that a rule iterates over.
+pub(crate) fn each(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Option<Path>, Error> {
     context.in_each = false;
     let each = members.text("each")?.map(|text| context.path(text, &members.at("each"))).transpose()?;
     if each.is_some() && (matches!(context.format, Format::Binary | Format::Text) || context.format.has_records()) {
-        let reason = "is for trees; layouts repeat, and rules of records and lines apply to all that fit";
-        return Err(members.wrong("each", reason));
+        let reason = "is only valid for tree formats; use repeat in binary layouts, and note that rules already apply to \
+             every matching record or line";
+        return Err(members.invalid("each", reason));
     }
     Ok(each)
 }
 
-/// Binary fields that make something apply: those of its value, else those of its condition. Fields that stand in rules are
-/// seen everywhere, so that others decide where there are some.
+/// Returns the binary fields that trigger a rule: those of its value, or else those of its condition. Inline fields are
+/// visible in every scope, so they are ignored if there are any layout fields.
 pub(crate) fn fields<'s>(selectors: impl Iterator<Item = &'s Selector>, setting: &Setting) -> Vec<String> {
     let mut fields: Vec<_> = selectors.filter_map(Selector::field).collect();
     if let (true, Some(when)) = (fields.is_empty(), &setting.when) {

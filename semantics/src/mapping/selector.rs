@@ -1,5 +1,5 @@
-//! Selectors: where in a payload a value is.
-use super::{document::Members, setting::Shared};
+//! Selectors, which locate a value in a payload.
+use super::{document::Members, setting::SettingsCache};
 use crate::{
     binary::{Field, Layout, Scopes, compile_field, is_inline},
     error::Error,
@@ -8,40 +8,40 @@ use crate::{
     limits::RULES_MAX,
     mapping::Format,
     meter::{Work, prices},
-    reading::Reading,
+    raw_value::RawValue,
     senml::{Measurement, Record},
-    text::{Line, Lines, Pattern},
+    text::{Line, LinePatterns, Pattern},
 };
 use std::fmt;
 
-/// The place of a value.
+/// The location of a value in a payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Selector {
-    /// In a tree: JSON, CBOR, EPCIS, ABI.
+    /// A path in a tree format such as JSON, CBOR, EPCIS or ABI.
     Tree(Path),
-    /// The name that a member of an object has for which the rule runs, or a record: `@~`.
+    /// The name of the current object member or record (`@~`).
     Key,
-    /// A property of the metric that a rule is at.
+    /// A property of the current Sparkplug metric.
     Property(String),
-    /// A field of a binary layout, or of a line of text.
+    /// A field of a binary layout or a text line.
     Field(String),
-    /// Records of SenML.
+    /// Matching records of SenML, Sparkplug or M-Bus.
     Record(RecordSelector),
 }
 
 impl Selector {
-    /// The field that it names.
+    /// Returns the field name if this selects a field.
     pub(crate) fn field(&self) -> Option<String> {
         if let Self::Field(name) = self { Some(name.clone()) } else { None }
     }
 
-    /// The records that it names.
+    /// Returns the record selector if this selects records.
     pub(crate) fn record(&self) -> Option<&RecordSelector> {
         if let Self::Record(selector) = self { Some(selector) } else { None }
     }
 }
 
-/// SenML records by name, or by its beginning and end, or by unit.
+/// A filter that matches records by name, name prefix, name suffix or unit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RecordSelector {
     pub(crate) name: Option<String>,
@@ -51,24 +51,25 @@ pub(crate) struct RecordSelector {
 }
 
 impl RecordSelector {
-    pub(crate) fn fits(&self, record: &Record) -> bool {
+    pub(crate) fn matches(&self, record: &Record) -> bool {
         self.name.as_ref().is_none_or(|name| *name == record.name)
-            && self.between(&record.name)
+            && self.matches_affixes(&record.name)
             && (self.unit.is_none() || self.unit == record.unit)
     }
 
-    /// LwM2M: seen from `/3303/1/5700`, the selector `/3303/*/5701` means instance 1 and no other.
-    fn leaves_instance(&self, current: &Record, other: &Record) -> bool {
+    /// Returns whether `other` belongs to a different LwM2M instance than `current`. From `/3303/1/5700`, the selector
+    /// `/3303/*/5701` may only match instance 1.
+    fn is_other_instance(&self, current: &Record, other: &Record) -> bool {
         let (Some(object), Some(resource)) = (&self.prefix, &self.suffix) else { return false };
         let instance = other.name.strip_suffix(resource.as_str()).unwrap_or_default();
-        let is_of_object = object.len() > 1
+        let is_same_object = object.len() > 1
             && object.starts_with('/')
             && resource.starts_with('/')
             && current.name.starts_with(object.as_str());
-        is_of_object && !current.name.strip_prefix(instance).is_some_and(|rest| rest.starts_with('/'))
+        is_same_object && !current.name.strip_prefix(instance).is_some_and(|rest| rest.starts_with('/'))
     }
 
-    fn between(&self, name: &str) -> bool {
+    fn matches_affixes(&self, name: &str) -> bool {
         let rest = match &self.prefix {
             Some(prefix) => name.strip_prefix(prefix.as_str()),
             None => Some(name),
@@ -77,34 +78,36 @@ impl RecordSelector {
     }
 }
 
-/// What rules are compiled against.
-pub(crate) struct Context<'a> {
+/// The state that is needed to compile the rules of one document.
+pub(crate) struct CompileContext<'a> {
     pub(crate) format: Format,
     pub(crate) layout: Option<&'a Layout>,
-    /// Names of parameters of an event or call; other formats do not know theirs.
+    /// The valid top-level names: ABI parameters or Protocol Buffers fields. It is `None` for formats without a schema.
     pub(crate) parameters: Option<Vec<String>>,
-    /// Names of fields that a binary layout or lines of text can have.
+    /// The field names that the binary layout or the line patterns define.
     pub(crate) fields: Vec<String>,
-    /// Fields found in rules so far.
+    /// The inline binary fields collected from rules so far.
     pub(crate) inline: Vec<Field>,
-    /// Of text: patterns, and those found in rules so far.
-    pub(crate) lines: Lines,
-    /// Selectors may begin with `@`.
+    /// The line patterns of a text mapping, including the inline patterns collected so far.
+    pub(crate) lines: LinePatterns,
+    /// Whether the current rule has `each`, which allows selectors to start with `@`.
     pub(crate) in_each: bool,
-    /// What the document says for all rules, as far as one has asked.
-    pub(crate) shared: Shared,
+    /// The document-level settings that have been compiled so far.
+    pub(crate) shared: SettingsCache,
 }
 
-impl Context<'_> {
-    /// Compiles the selector at `at`.
+impl CompileContext<'_> {
+    /// Compiles the selector at the JSON pointer `at`.
     pub(crate) fn selector(&mut self, value: &Value, at: &str) -> Result<Selector, Error> {
         match (self.format, value) {
             (Format::Binary, Value::Text(name)) => self.field_named(name, at),
             (Format::Binary, Value::Object(_)) => self.inline_field(value, at),
-            (Format::Binary, _) => Err(Error::mapping(at, "must be the name of a field, or a field")),
+            (Format::Binary, _) => Err(Error::mapping(at, "must be a field name or an inline field definition")),
             (Format::Text, Value::Text(text)) if text.contains('{') => self.inline_pattern(text, at),
             (Format::Text, Value::Text(name)) => self.field_named(name, at),
-            (Format::Text, _) => Err(Error::mapping(at, "must be a pattern such as \"{} °C\", or a name of \"lines\"")),
+            (Format::Text, _) => {
+                Err(Error::mapping(at, "must be a pattern such as \"{} °C\" or a name defined in \"lines\""))
+            }
             (format, Value::Text(text)) if format.has_records() && text == "@~" => Ok(Selector::Key),
             (Format::Sparkplug, Value::Text(text)) if text.starts_with("@.") => {
                 Ok(Selector::Property(text.get(2..).unwrap_or_default().to_owned()))
@@ -112,15 +115,15 @@ impl Context<'_> {
             (format, _) if format.has_records() => record(value, at).map(Selector::Record),
             (_, Value::Text(text)) if text == "@~" && self.in_each => Ok(Selector::Key),
             (_, Value::Text(text)) => self.path(text, at).map(Selector::Tree),
-            _ => Err(Error::mapping(at, "must be a query of RFC 9535, such as \"$.data.temperature\"")),
+            _ => Err(Error::mapping(at, "must be a JSONPath query (RFC 9535), such as \"$.data.temperature\"")),
         }
     }
 
-    /// A name in an expression, without a selector of its own.
+    /// Compiles the implicit selector of an expression variable that `with` does not define.
     pub(crate) fn named(&mut self, name: &str, at: &str) -> Result<Selector, Error> {
         match self.format {
             format if format.has_records() => {
-                Err(Error::mapping(at, format!("\"with\" must say which record {name} is")))
+                Err(Error::mapping(at, format!("\"with\" must select a record for the variable {name}")))
             }
             Format::Binary | Format::Text => self.selector(&Value::Text(name.to_owned()), at),
             _ if self.in_each => self.path(&format!("@.{name}"), at).map(Selector::Tree),
@@ -128,21 +131,28 @@ impl Context<'_> {
         }
     }
 
-    /// A singular query; of events and calls also the name of a parameter.
+    /// Compiles a JSONPath query. For events and calls, a bare parameter name is also accepted.
     pub(crate) fn path(&self, text: &str, at: &str) -> Result<Path, Error> {
         let rooted = text.starts_with(['$', '@']);
         let abi = matches!(self.format, Format::AbiCall | Format::AbiEvent);
-        let path = if rooted || !abi { Path::first(text) } else { Path::first(&format!("$.{text}")) };
+        let path = if rooted || !abi {
+            Path::parse_with_filters(text)
+        } else {
+            Path::parse_with_filters(&format!("$.{text}"))
+        };
         let path = path.map_err(|error| Error::mapping(at, error.to_string()))?;
         if path.relative && !self.in_each {
-            return Err(Error::mapping(at, "@ stands for an element of \"each\", which the rule does not have"));
+            return Err(Error::mapping(at, "@ refers to the current element and requires \"each\""));
         }
-        let what = if abi { "parameter" } else { "field of the schema" };
+        let what = if abi { "parameter" } else { "schema field" };
         if let (Some(parameters), false, Some(crate::jsonpath::Step::Name(first))) =
             (&self.parameters, path.relative, path.steps.first())
             && !parameters.contains(first)
         {
-            return Err(Error::mapping(at, format!("no {what} is named {first}; there are {}", parameters.join(", "))));
+            return Err(Error::mapping(
+                at,
+                format!("unknown {what} {first}; expected one of {}", parameters.join(", ")),
+            ));
         }
         Ok(path)
     }
@@ -153,14 +163,14 @@ impl Context<'_> {
         }
         let reason = match (self.format, self.fields.is_empty()) {
             (Format::Text, true) => {
-                format!("{} has no braces where the value is, and there are no \"lines\"", quoted(name))
+                format!("{} has no {{}} placeholder and the mapping defines no \"lines\"", quoted(name))
             }
-            _ => format!("no field is named {name}; there are {}", self.fields.join(", ")),
+            _ => format!("unknown field {name}; expected one of {}", self.fields.join(", ")),
         };
         Err(Error::mapping(at, reason))
     }
 
-    /// A pattern that stands in a rule; the same one is read once.
+    /// Compiles a pattern that appears inline in a rule. Identical patterns are matched only once.
     fn inline_pattern(&mut self, text: &str, at: &str) -> Result<Selector, Error> {
         let pattern = part(text, at)?;
         if let Some((name, _)) = self.lines.inline.iter().find(|(_, known)| *known == pattern) {
@@ -175,13 +185,13 @@ impl Context<'_> {
     }
 
     fn inline_field(&mut self, value: &Value, at: &str) -> Result<Selector, Error> {
-        let layout = self.layout.ok_or_else(|| Error::mapping(at, "a field without a layout"))?;
+        let layout = self.layout.ok_or_else(|| Error::mapping(at, "an inline field requires a binary layout"))?;
         let mut field = compile_field(value, at, layout)?;
         if self.inline.len() >= RULES_MAX {
             return Err(Error::limit("fields in rules", RULES_MAX));
         }
         let name = format!("@{}", self.inline.len());
-        // Rules, not payloads, say which values must be there.
+        // The rule's `required` flag decides whether a missing value is an error.
         field.optional = true;
         field.name = Some(name.clone());
         self.inline.push(field);
@@ -189,22 +199,19 @@ impl Context<'_> {
     }
 }
 
-/// A pattern with one value: `{} °C`.
+/// Compiles a pattern with exactly one unnamed placeholder, such as `{} °C`.
 pub(crate) fn part(text: &str, at: &str) -> Result<Pattern, Error> {
     let pattern = Pattern::parse(text).map_err(|reason| Error::mapping(at, reason))?;
     match pattern.names().collect::<Vec<_>>().as_slice() {
         [""] => Ok(pattern),
-        _ => Err(Error::mapping(at, "must have one {} where the value is; {*} stands for what may be anything")),
+        _ => Err(Error::mapping(at, "must have exactly one {} placeholder for the value; use {*} as a wildcard")),
     }
 }
 
 fn record(value: &Value, at: &str) -> Result<RecordSelector, Error> {
     if let Value::Text(text) = value {
         if text.matches('*').count() > 1 {
-            return Err(Error::mapping(
-                at,
-                "at most one * stands for anything: give the beginning or the end of the name",
-            ));
+            return Err(Error::mapping(at, "at most one * wildcard is allowed; specify a prefix, a suffix or both"));
         }
         let some = |part: &str| Some(part.to_owned()).filter(|part| !part.is_empty());
         return Ok(match text.split_once('*') {
@@ -219,7 +226,7 @@ fn record(value: &Value, at: &str) -> Result<RecordSelector, Error> {
     Ok(RecordSelector { name: text("name")?, prefix: text("prefix")?, suffix: text("suffix")?, unit: text("unit")? })
 }
 
-/// As an author would write it; of fields in rules what they are.
+/// Formats the selector as it is written in a mapping. An inline binary field is shown as a description.
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -227,7 +234,7 @@ impl fmt::Display for Selector {
             Self::Key => f.write_str("@~"),
             Self::Property(name) => write!(f, "@.{name}"),
             Self::Field(name) if name.contains('{') => f.write_str(&quoted(name.trim_start_matches('@'))),
-            Self::Field(name) if is_inline(name) => f.write_str("the field of the rule"),
+            Self::Field(name) if is_inline(name) => f.write_str("the rule's inline field"),
             Self::Field(name) => f.write_str(name),
             Self::Record(RecordSelector { name: Some(name), .. }) => f.write_str(name),
             Self::Record(RecordSelector { prefix, suffix, unit, .. }) => {
@@ -238,7 +245,7 @@ impl fmt::Display for Selector {
     }
 }
 
-/// What a payload holds, and where in it a rule is.
+/// A parsed payload and the position within it at which a rule is evaluated.
 #[derive(Clone, Copy)]
 pub(crate) enum Scope<'a> {
     Tree {
@@ -251,7 +258,7 @@ pub(crate) enum Scope<'a> {
         pack: &'a [Record],
         current: &'a Record,
     },
-    /// Lines of text, and the position of one of them.
+    /// The lines of a text payload and the index of the current line.
     Text {
         lines: &'a [Line],
         current: usize,
@@ -259,77 +266,77 @@ pub(crate) enum Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// The value at a selector. None if nothing, or nothing that is a value, is there.
-    pub(crate) fn select(&self, selector: &Selector, work: &mut Work<'_>) -> Result<Option<Reading>, Error> {
+    /// Returns the value that a selector selects, or `None` if it is missing or null.
+    pub(crate) fn select(&self, selector: &Selector, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
         match (self, selector) {
             (Self::Tree { .. }, Selector::Tree(path)) => match self.tree(path, work)? {
-                Some(value) => Reading::from_value(value),
+                Some(value) => RawValue::from_value(value),
                 None => Ok(None),
             },
-            (Self::Tree { key, .. }, Selector::Key) => Ok(key.map(|key| Reading::Text(key.to_owned()))),
+            (Self::Tree { key, .. }, Selector::Key) => Ok(key.map(|key| RawValue::Text(key.to_owned()))),
             (Self::Text { lines, current }, Selector::Field(name)) => {
-                // What other lines say holds for this one: what stands before it first.
+                // If the current line lacks the field, search the preceding lines first and then the following ones.
                 let (before, after) = lines.split_at_checked(current.saturating_add(1)).unwrap_or((lines, &[]));
-                let mut looked_at = 0usize;
+                let mut visited = 0usize;
                 let found = before.iter().rev().chain(after).find_map(|line| {
-                    looked_at = looked_at.saturating_add(1);
+                    visited = visited.saturating_add(1);
                     line.get(name)
                 });
-                work.spend(prices::PARSE_BYTE, looked_at)?;
-                Ok(found.map(|text| Reading::Text(text.clone())))
+                work.spend(prices::PARSE_BYTE, visited)?;
+                Ok(found.map(|text| RawValue::Text(text.clone())))
             }
             (Self::Binary(scopes), Selector::Field(name)) => Ok(scopes.get(name)?.cloned()),
-            (Self::Senml { current, .. }, Selector::Key) => Ok(Some(Reading::Text(current.name.clone()))),
+            (Self::Senml { current, .. }, Selector::Key) => Ok(Some(RawValue::Text(current.name.clone()))),
             (Self::Senml { current, .. }, Selector::Property(name)) => {
-                current.other.get(name).map_or(Ok(None), Reading::from_value)
+                current.other.get(name).map_or(Ok(None), RawValue::from_value)
             }
             (Self::Senml { pack, current }, Selector::Record(selector)) => {
-                if selector.fits(current) {
-                    return Ok(reading_of(current));
+                if selector.matches(current) {
+                    return Ok(record_value(current));
                 }
-                // One of the same time, and of these the one with the nearest name: the longitude of this latitude, the unit of this
-                // instance.
+                // Prefer a record with the same time, and then the one with the most similar name. This pairs a
+                // latitude with its own longitude, and a value with the unit of its own instance.
                 let mut nearest: Option<((bool, usize), &Record)> = None;
                 work.spend(prices::SCAN_ENTRY, pack.len())?;
-                let mut looked_at = 0usize;
-                for record in pack.iter().filter(|record| selector.fits(record)) {
-                    looked_at = looked_at.saturating_add(record.name.len());
-                    let rank = (record.time_ms == current.time_ms, common(&record.name, &current.name));
-                    if nearest.is_none_or(|(best, _)| rank > best) && !selector.leaves_instance(current, record) {
+                let mut visited = 0usize;
+                for record in pack.iter().filter(|record| selector.matches(record)) {
+                    visited = visited.saturating_add(record.name.len());
+                    let rank = (record.time_ms == current.time_ms, similarity(&record.name, &current.name));
+                    if nearest.is_none_or(|(best, _)| rank > best) && !selector.is_other_instance(current, record) {
                         nearest = Some((rank, record));
                     }
                 }
-                work.spend(prices::SCAN_BYTE, looked_at)?;
-                Ok(nearest.and_then(|(_, record)| reading_of(record)))
+                work.spend(prices::SCAN_BYTE, visited)?;
+                Ok(nearest.and_then(|(_, record)| record_value(record)))
             }
             _ => Ok(None),
         }
     }
 
-    /// The value in the tree at a path.
+    /// Returns the subtree that a path selects.
     pub(crate) fn tree(&self, path: &Path, work: &mut Work<'_>) -> Result<Option<&'a Value>, Error> {
         let Self::Tree { root, current, .. } = self else { return Ok(None) };
-        let mut looked_at = 0;
-        let found = path.search(root, current, &mut looked_at);
-        work.spend(prices::STEP, looked_at)?;
+        let mut visited = 0;
+        let found = path.search(root, current, &mut visited);
+        work.spend(prices::STEP, visited)?;
         Ok(found)
     }
 }
 
-/// Bytes at the beginnings and ends of two names that are the same.
-fn common(one: &str, other: &str) -> usize {
-    let equal = |(one, other): &(u8, u8)| one == other;
-    let beginning = one.bytes().zip(other.bytes()).take_while(equal).count();
-    beginning.saturating_add(one.bytes().rev().zip(other.bytes().rev()).take_while(equal).count())
+/// Returns the length of the common prefix plus the length of the common suffix of two names.
+fn similarity(name_a: &str, name_b: &str) -> usize {
+    let equal = |(name_a, name_b): &(u8, u8)| name_a == name_b;
+    let prefix_len = name_a.bytes().zip(name_b.bytes()).take_while(equal).count();
+    prefix_len.saturating_add(name_a.bytes().rev().zip(name_b.bytes().rev()).take_while(equal).count())
 }
 
-/// The value of a record, or else its sum.
-pub(crate) fn reading_of(record: &Record) -> Option<Reading> {
+/// Returns a record's value, or its sum if it has no value.
+pub(crate) fn record_value(record: &Record) -> Option<RawValue> {
     Some(match (&record.value, &record.sum) {
-        (Some(Measurement::Number(number)), _) | (None, Some(number)) => Reading::Number(number.to_rational()),
-        (Some(Measurement::Text(text)), _) => Reading::Text(text.clone()),
-        (Some(Measurement::Bool(truth)), _) => Reading::Bool(*truth),
-        (Some(Measurement::Data(bytes)), _) => Reading::Bytes(bytes.clone()),
+        (Some(Measurement::Number(number)), _) | (None, Some(number)) => RawValue::Number(number.to_rational()),
+        (Some(Measurement::Text(text)), _) => RawValue::Text(text.clone()),
+        (Some(Measurement::Bool(flag)), _) => RawValue::Bool(*flag),
+        (Some(Measurement::Data(bytes)), _) => RawValue::Bytes(bytes.clone()),
         (None, None) => return None,
     })
 }

@@ -1,9 +1,9 @@
-//! What a rule, or what is inside a message, says about itself: when it holds, its time, its subject.
-use super::{condition::Condition, document::Members, selector::Context, subject::Subject, time::Time};
+//! The settings of a rule or a nested payload: its condition, time and subject.
+use super::{condition::Condition, document::Members, selector::CompileContext, subject::Subject, time::Time};
 use crate::{error::Error, json::Value};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Members that a document may have for all its rules.
+/// The members that a document may define as defaults for all its rules.
 pub(crate) const SETTING: [&str; 3] = ["time", "when", "subject"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,44 +13,49 @@ pub(crate) struct Setting {
     pub(crate) subject: Arc<Subject>,
 }
 
-/// What a document says for all its rules. Each part is compiled once for the rules with `each`, where names mean something else, and once
-/// for the others: a mapping would otherwise take the time and the memory of all its rules times all that it says.
+/// A cache of the compiled document-level settings.
+///
+/// Each setting is compiled at most twice: once for rules with `each`, where names resolve differently, and once for
+/// the other rules. Without the cache, compile time and memory would grow with the number of rules times the size of
+/// the settings.
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct SettingsCache {
     when: BTreeMap<bool, Arc<Condition>>,
     time: BTreeMap<bool, Arc<Time>>,
     subject: BTreeMap<bool, Arc<Subject>>,
 }
 
 impl Setting {
-    /// Reads what `members` say, or else what `document` says for all.
+    /// Compiles the settings in `members`, falling back to the defaults in `document`.
     pub(crate) fn compile(
         members: Members<'_>,
         document: Members<'_>,
-        context: &mut Context<'_>,
+        context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
-        let by = [members, document];
-        let when = said(
+        let when = compile_setting(
             "when",
-            by,
+            members,
+            document,
             context,
             |shared| &mut shared.when,
             |value, at, context| Condition::compile(value, at, context, 0),
         )?;
-        let time = said("time", by, context, |shared| &mut shared.time, Time::compile)?;
-        let subject = said("subject", by, context, |shared| &mut shared.subject, Subject::compile)?;
+        let time = compile_setting("time", members, document, context, |shared| &mut shared.time, Time::compile)?;
+        let subject =
+            compile_setting("subject", members, document, context, |shared| &mut shared.subject, Subject::compile)?;
         Ok(Self { when, time, subject: subject.unwrap_or_else(|| Arc::new(Subject::Default)) })
     }
 }
 
-type Compile<T> = fn(&Value, &str, &mut Context<'_>) -> Result<T, Error>;
+type Compile<T> = fn(&Value, &str, &mut CompileContext<'_>) -> Result<T, Error>;
 
-/// A part of a setting, from the members of a rule, or else from those of the document.
-fn said<T>(
+/// Compiles one setting from the rule's members, or else from the document's.
+fn compile_setting<T>(
     name: &str,
-    [members, document]: [Members<'_>; 2],
-    context: &mut Context<'_>,
-    shared: fn(&mut Shared) -> &mut BTreeMap<bool, Arc<T>>,
+    members: Members<'_>,
+    document: Members<'_>,
+    context: &mut CompileContext<'_>,
+    shared: fn(&mut SettingsCache) -> &mut BTreeMap<bool, Arc<T>>,
     compile: Compile<T>,
 ) -> Result<Option<Arc<T>>, Error> {
     if let Some(value) = members.get(name) {

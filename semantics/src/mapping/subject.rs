@@ -1,41 +1,41 @@
-//! Subjects: what an observation is about.
+//! Resolves the subject of an observation.
 use super::{
     document::Members,
-    operand::{Operand, Source},
-    selector::{Context, Scope, Selector},
+    operand::{Operand, OperandSource},
+    selector::{CompileContext, Scope, Selector},
 };
 use crate::{
     error::Error,
-    identifier::{self, Key},
+    identifier::{self, Gs1Key},
     json::Value,
     limits::OBSERVATIONS_MAX,
     meter::{Work, prices},
     model::to_i256,
     number::Rounding,
-    reading::Reading,
+    raw_value::RawValue,
 };
 use alloy_primitives::{B256, U256, hex, keccak256};
 use num_bigint::BigInt;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// The subject given; of EPCIS each identifier of the event's what.
+    /// The caller's subject, or for EPCIS every identifier in the event's `what`.
     Default,
-    /// The subject given.
+    /// The caller's subject.
     Given,
-    /// What the payload names.
+    /// An identifier from the payload.
     Named(Operand),
     /// An EUI-64 or a MAC address.
     Eui(Operand),
-    /// What an RFID tag holds.
+    /// The EPC of an RFID tag.
     Epc(Operand),
-    /// What a scanner read.
+    /// The output of a barcode scanner.
     Barcode(Operand),
-    /// A GS1 key, and what tells its items apart, by application identifiers.
+    /// A GS1 primary key and its qualifiers, each with its application identifier.
     Gs1 { primary: (&'static str, Operand), qualifiers: Vec<(&'static str, Operand)> },
 }
 
-/// Names of GS1 keys in documents, their application identifiers, and names and identifiers of what may stand beside them.
+/// The GS1 keys that a document may use: member name, application identifier, and the same pair for each qualifier.
 const KEYS: [(&str, &str, &[(&str, &str)]); 5] = [
     ("gtin", "01", &[("serial", "21"), ("lot", "10")]),
     ("sscc", "00", &[]),
@@ -45,12 +45,12 @@ const KEYS: [(&str, &str, &[(&str, &str)]); 5] = [
 ];
 
 impl Subject {
-    pub(crate) fn compile(value: &Value, at: &str, context: &mut Context<'_>) -> Result<Self, Error> {
+    pub(crate) fn compile(value: &Value, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if value.as_text() == Some("given") {
             return Ok(Self::Given);
         }
-        let part = |members: Members<'_>, name: &str, context: &mut Context<'_>| match members.get(name) {
-            Some(value) => Operand::alone(value, &members.at(name), context).map(Some),
+        let part = |members: Members<'_>, name: &str, context: &mut CompileContext<'_>| match members.get(name) {
+            Some(value) => Operand::standalone(value, &members.at(name), context).map(Some),
             None => Ok(None),
         };
         for (name, build) in [("eui", Self::Eui as fn(Operand) -> Self), ("epc", Self::Epc), ("barcode", Self::Barcode)]
@@ -69,13 +69,14 @@ impl Subject {
             }
             return Ok(Self::Gs1 { primary: (identifier, primary), qualifiers });
         }
-        Operand::alone(value, at, context).map(Self::Named)
+        Operand::standalone(value, at, context).map(Self::Named)
     }
 
-    /// All that an observation is about. `defaults` are those of a rule that names none, `given` is the caller's.
+    /// Returns all subjects of an observation. `defaults` apply if the rule has no `subject`, and `given` is the
+    /// caller's subject.
     ///
     /// # Errors
-    /// [`Error::InvalidValue`] if the payload does not name it.
+    /// Returns [`Error::InvalidValue`] if the identifier is missing or invalid.
     pub(crate) fn resolve(
         &self,
         scope: Scope<'_>,
@@ -83,97 +84,98 @@ impl Subject {
         given: B256,
         work: &mut Work<'_>,
     ) -> Result<Vec<B256>, Error> {
-        let one = |operand: &Operand, work: &mut Work<'_>| {
-            let reading = operand.evaluate(scope, work)?.ok_or_else(|| {
-                let place = operand.selectors().first().map_or(String::new(), |selector| format!(" at {selector}"));
-                Error::InvalidValue { needed: "a subject", found: format!("nothing{place}") }
+        let required = |operand: &Operand, work: &mut Work<'_>| {
+            let raw_value = operand.evaluate(scope, work)?.ok_or_else(|| {
+                let location = operand.selectors().first().map_or(String::new(), |selector| format!(" at {selector}"));
+                Error::InvalidValue { needed: "a subject", found: format!("nothing{location}") }
             })?;
-            if let Reading::Text(text) = &reading {
+            if let RawValue::Text(text) = &raw_value {
                 work.spend(prices::PARSE_BYTE, text.len())?;
             }
-            Ok(reading)
+            Ok(raw_value)
         };
         match self {
             Self::Default => Ok(defaults.to_vec()),
             Self::Given => Ok(vec![given]),
             Self::Named(operand) => {
-                if let Source::Select(Selector::Tree(path)) = &operand.source
+                if let OperandSource::Select(Selector::Tree(path)) = &operand.source
                     && let Some(Value::Array(list)) = scope.tree(path, work)?
                 {
                     let mut found = Vec::with_capacity(list.len().min(OBSERVATIONS_MAX));
                     for value in list {
                         work.step()?;
-                        let Some(reading) = Reading::from_value(value)? else { continue };
+                        let Some(raw_value) = RawValue::from_value(value)? else { continue };
                         work.spend(
                             prices::PARSE_BYTE,
-                            if let Reading::Text(text) = &reading { text.len() } else { 0 },
+                            if let RawValue::Text(text) = &raw_value { text.len() } else { 0 },
                         )?;
-                        found.push(named(&reading)?);
+                        found.push(to_subject(&raw_value)?);
                     }
                     return Ok(found);
                 }
-                Ok(vec![named(&one(operand, work)?)?])
+                Ok(vec![to_subject(&required(operand, work)?)?])
             }
             Self::Eui(operand) => {
-                let reading = one(operand, work)?;
-                let name = identifier::eui_of_server(&plain(&reading)?);
-                let name = name.ok_or_else(|| wrong("an EUI-64 or a MAC address", &reading))?;
+                let raw_value = required(operand, work)?;
+                let name = identifier::parse_server_eui(&to_identifier(&raw_value)?);
+                let name = name.ok_or_else(|| invalid("an EUI-64 or a MAC address", &raw_value))?;
                 Ok(vec![keccak256(name)])
             }
             Self::Epc(operand) => {
-                let reading = one(operand, work)?;
-                let name = identifier::epc_of_reader(&plain(&reading)?);
-                Ok(vec![keccak256(name.ok_or_else(|| wrong("an EPC (hexadecimal, base64 or a URN)", &reading))?)])
+                let raw_value = required(operand, work)?;
+                let name = identifier::parse_reader_epc(&to_identifier(&raw_value)?);
+                Ok(vec![keccak256(name.ok_or_else(|| invalid("an EPC (hexadecimal, base64 or a URN)", &raw_value))?)])
             }
             Self::Barcode(operand) => {
-                let reading = one(operand, work)?;
-                let link = identifier::barcode(&plain(&reading)?);
-                Ok(vec![keccak256(link.ok_or_else(|| wrong("a barcode with a key of GS1", &reading))?)])
+                let raw_value = required(operand, work)?;
+                let link = identifier::barcode(&to_identifier(&raw_value)?);
+                Ok(vec![keccak256(link.ok_or_else(|| invalid("a barcode with a GS1 key", &raw_value))?)])
             }
             Self::Gs1 { primary: (identifier, operand), qualifiers } => {
-                let reading = one(operand, work)?;
-                let mut key = Key { primary: (identifier, plain(&reading)?), qualifiers: Vec::new() };
+                let raw_value = required(operand, work)?;
+                let mut key = Gs1Key { primary: (identifier, to_identifier(&raw_value)?), qualifiers: Vec::new() };
                 for (identifier, operand) in qualifiers {
-                    if let Some(reading) = operand.evaluate(scope, work)? {
-                        key.qualifiers.push((identifier, plain(&reading)?));
+                    if let Some(raw_value) = operand.evaluate(scope, work)? {
+                        key.qualifiers.push((identifier, to_identifier(&raw_value)?));
                     }
                 }
                 let link =
-                    identifier::link(&key).ok_or_else(|| wrong("a GS1 key with a right check digit", &reading))?;
+                    identifier::link(&key).ok_or_else(|| invalid("a GS1 key with a valid check digit", &raw_value))?;
                 Ok(vec![keccak256(link)])
             }
         }
     }
 }
 
-fn wrong(needed: &'static str, found: &Reading) -> Error {
-    Error::InvalidValue { needed, found: found.shown() }
+fn invalid(needed: &'static str, found: &RawValue) -> Error {
+    Error::InvalidValue { needed, found: found.describe() }
 }
 
-/// An identifier as text; of bytes their digits.
-fn plain(reading: &Reading) -> Result<String, Error> {
-    match reading {
-        Reading::Bytes(bytes) => Ok(hex::encode(bytes)),
+/// Converts an identifier to a string. Bytes become hexadecimal digits.
+fn to_identifier(raw_value: &RawValue) -> Result<String, Error> {
+    match raw_value {
+        RawValue::Bytes(bytes) => Ok(hex::encode(bytes)),
         other => other.text(),
     }
 }
 
-/// The subject that a reading names: 32 bytes as they are, text by the keccak-256 of its one form, numbers as a word.
-fn named(reading: &Reading) -> Result<B256, Error> {
+/// Converts an identifier to a subject. Up to 32 bytes are left-padded, longer byte strings are hashed, strings are
+/// hashed in canonical form, and numbers become a 256-bit word.
+fn to_subject(raw_value: &RawValue) -> Result<B256, Error> {
     let word = |number: BigInt| to_i256(&number).map(|number| B256::from(number.into_raw()));
-    match reading {
-        Reading::Text(text) => match text.strip_prefix("0x").filter(|digits| digits.len() == 64) {
-            Some(digits) => digits.parse().map_err(|_| wrong("0x and 64 hexadecimal digits", reading)),
+    match raw_value {
+        RawValue::Text(text) => match text.strip_prefix("0x").filter(|digits| digits.len() == 64) {
+            Some(digits) => digits.parse().map_err(|_| invalid("0x and 64 hexadecimal digits", raw_value)),
             None => Ok(identifier::subject(text)),
         },
-        Reading::Bytes(bytes) if bytes.len() <= 32 => Ok(B256::left_padding_from(bytes)),
-        Reading::Bytes(bytes) => Ok(keccak256(bytes)),
-        Reading::Bool(truth) => Ok(B256::from(U256::from(u8::from(*truth)))),
-        Reading::Number(number) => {
+        RawValue::Bytes(bytes) if bytes.len() <= 32 => Ok(B256::left_padding_from(bytes)),
+        RawValue::Bytes(bytes) => Ok(keccak256(bytes)),
+        RawValue::Bool(flag) => Ok(B256::from(U256::from(u8::from(*flag)))),
+        RawValue::Number(number) => {
             let integer = number.to_scaled(0, Rounding::Exact)?;
-            // Above the range of int256, an identifier is a uint256.
+            // An identifier above the int256 range is treated as a uint256.
             let wrapped = if integer.bits() == 256 { integer - (BigInt::from(1) << 256u32) } else { integer };
-            word(wrapped).ok_or_else(|| wrong("a subject of at most 256 bits", reading))
+            word(wrapped).ok_or_else(|| invalid("a subject of at most 256 bits", raw_value))
         }
     }
 }

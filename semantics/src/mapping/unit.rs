@@ -1,8 +1,8 @@
-//! Units of a payload's numbers.
+//! Converts a payload's numbers to the unit of their property.
 use super::{
     document::Members,
     operand::Operand,
-    selector::{Context, Scope},
+    selector::{CompileContext, Scope},
 };
 use crate::{
     cefact,
@@ -12,62 +12,64 @@ use crate::{
     meter::{Work, prices},
     model::ValueKind,
     number::{Rational, Rounding},
-    reading::Reading,
+    raw_value::RawValue,
     senml::{self, Record},
-    ucum::{Conversion, Unit, usual},
+    ucum::{Conversion, Unit, from_common_spelling},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RuleUnit {
-    /// The property's.
+    /// The value is already in the property's unit.
     Same,
-    /// Named by the mapping.
+    /// The mapping specifies the unit.
     Fixed { text: String, conversion: Conversion },
-    /// Named by the payload; else by the record, in the codes `of_record`.
-    Found { operand: Operand, codes: Codes, of_record: Option<Codes> },
-    /// Named by a record, if it has one.
-    Record(Codes),
+    /// An operand selects the unit from the payload. If it has no value, the record's unit is used, in the vocabulary
+    /// `record_codes`.
+    FromPayload { operand: Operand, codes: UnitVocabulary, record_codes: Option<UnitVocabulary> },
+    /// The record's own unit, if it has one.
+    Record(UnitVocabulary),
 }
 
-/// Whose names of units a payload uses.
+/// The vocabulary of the unit names in a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Codes {
-    /// UCUM, and usual spellings that are none of it.
+pub(crate) enum UnitVocabulary {
+    /// UCUM, plus common spellings such as `°C`.
     Ucum,
     /// UN/CEFACT Recommendation 20.
     Cefact,
-    /// The registry of SenML.
+    /// The SenML units registry.
     Senml,
 }
 
-/// Greatest common divisors of larger numbers cost more than they save.
+/// The size above which a conversion is not reduced, in bits. For larger numbers the GCD costs more than it saves.
 const REDUCED_BITS_MAX: u64 = 512;
 
 impl RuleUnit {
-    /// Reads `unit` of a rule for a property of this kind, measured in `to`.
+    /// Compiles the `unit` member of a rule for a property of type `kind` with the unit `to`.
     pub(crate) fn compile(
         members: Members<'_>,
         kind: ValueKind,
         to: &str,
-        context: &mut Context<'_>,
+        context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
-        let of_record = (context.format.has_records() && kind == ValueKind::Number).then_some(match context.format {
-            Format::Sparkplug | Format::MBus => Codes::Ucum,
-            _ => Codes::Senml,
-        });
+        let record_codes =
+            (context.format.has_records() && kind == ValueKind::Number).then_some(match context.format {
+                Format::Sparkplug | Format::MBus => UnitVocabulary::Ucum,
+                _ => UnitVocabulary::Senml,
+            });
         match members.get("unit") {
             Some(_) if !matches!(kind, ValueKind::Number | ValueKind::Position) => {
-                Err(members.wrong("unit", "only numbers have units"))
+                Err(members.invalid("unit", "is only allowed for numbers and positions"))
             }
-            None => Ok(of_record.map_or(Self::Same, Self::Record)),
+            None => Ok(record_codes.map_or(Self::Same, Self::Record)),
             Some(Value::Text(text)) => {
-                let wrong = |error: Error| match usual(text).filter(|unit| Unit::parse(unit).is_ok()) {
-                    Some(unit) => members.wrong("unit", format!("{error}; is it {}?", quoted(&unit))),
-                    None => members.wrong("unit", error.to_string()),
+                let invalid = |error: Error| match from_common_spelling(text).filter(|unit| Unit::parse(unit).is_ok()) {
+                    Some(unit) => members.invalid("unit", format!("{error}; did you mean {}?", quoted(&unit))),
+                    None => members.invalid("unit", error.to_string()),
                 };
-                let from = Unit::parse(text).map_err(wrong)?;
+                let from = Unit::parse(text).map_err(invalid)?;
                 let to = Unit::parse(if to.is_empty() && kind == ValueKind::Position { "deg" } else { to });
-                let conversion = Conversion::new(&from, &to.map_err(wrong)?).map_err(wrong)?;
+                let conversion = Conversion::new(&from, &to.map_err(invalid)?).map_err(invalid)?;
                 let small = conversion.bits() <= REDUCED_BITS_MAX;
                 let conversion = if small { conversion.reduced() } else { conversion };
                 Ok(Self::Fixed { text: text.clone(), conversion })
@@ -77,40 +79,44 @@ impl RuleUnit {
                 let members =
                     Members::new(value, &at, &["path", "codes", "match", "absent", "default", "enum", "otherwise"])?;
                 if !members.has("path") {
-                    return Err(members.wrong("path", "is missing: where the payload names its unit"));
+                    return Err(members.invalid("path", "is required: it selects the unit in the payload"));
                 }
                 let codes = match members.text("codes")? {
-                    None | Some("ucum") => Codes::Ucum,
-                    Some("cefact") => Codes::Cefact,
-                    Some("senml") => Codes::Senml,
-                    Some(_) => return Err(members.wrong("codes", "must be ucum, cefact or senml")),
+                    None | Some("ucum") => UnitVocabulary::Ucum,
+                    Some("cefact") => UnitVocabulary::Cefact,
+                    Some("senml") => UnitVocabulary::Senml,
+                    Some(_) => return Err(members.invalid("codes", "must be ucum, cefact or senml")),
                 };
-                Ok(Self::Found { operand: Operand::of(members, "path", context)?, codes, of_record })
+                Ok(Self::FromPayload {
+                    operand: Operand::with_selector(members, "path", context)?,
+                    codes,
+                    record_codes,
+                })
             }
         }
     }
 
-    /// The number in the unit of the property.
+    /// Converts a raw value to a number in the property's unit.
     ///
     /// # Errors
-    /// [`Error::InvalidValue`] for what is no number; those of units that the payload names.
+    /// Returns an error if the value is not a number, or if the payload's unit is unknown or cannot be converted.
     pub(crate) fn convert(
         &self,
         to: &str,
-        reading: &Reading,
+        raw_value: &RawValue,
         scope: Scope<'_>,
         work: &mut Work<'_>,
     ) -> Result<Rational, Error> {
-        let not_a_number = || Error::InvalidValue { needed: reading.needed_number(), found: reading.shown() };
-        // A text may name its unit itself: `21.5 °C`.
-        if let (Self::Same, Some((number, unit))) = (self, reading.quantity()) {
-            return converted(&number, unit, to, work).map_err(|error| match error {
+        let not_a_number = || Error::InvalidValue { needed: raw_value.expected_number(), found: raw_value.describe() };
+        // A string may include its unit, as in `21.5 °C`.
+        if let (Self::Same, Some((number, unit))) = (self, raw_value.quantity()) {
+            return convert_dynamic(&number, unit, to, work).map_err(|error| match error {
                 Error::InvalidUnit { .. } => not_a_number(),
                 error => error,
             });
         }
-        let number = reading.counted(work)?.ok_or_else(not_a_number)?;
-        let own = |codes: Codes| match scope {
+        let number = raw_value.metered_number(work)?.ok_or_else(not_a_number)?;
+        let record_unit = |codes: UnitVocabulary| match scope {
             Scope::Senml { current: Record { unit: Some(unit), .. }, .. } => Some((unit.clone(), codes)),
             _ => None,
         };
@@ -120,36 +126,38 @@ impl RuleUnit {
                 work.number(number.bits().saturating_add(conversion.bits()))?;
                 return conversion.apply(&number);
             }
-            Self::Record(codes) => own(*codes),
-            Self::Found { operand, codes, of_record } => match operand.evaluate(scope, work)? {
-                Some(Reading::Number(number)) if *codes == Codes::Cefact => Some((code_of(&number)?, *codes)),
-                Some(reading) => Some((reading.text()?, *codes)),
-                None => of_record.and_then(own),
+            Self::Record(codes) => record_unit(*codes),
+            Self::FromPayload { operand, codes, record_codes } => match operand.evaluate(scope, work)? {
+                Some(RawValue::Number(number)) if *codes == UnitVocabulary::Cefact => {
+                    Some((cefact_code(&number)?, *codes))
+                }
+                Some(raw_value) => Some((raw_value.text()?, *codes)),
+                None => record_codes.and_then(record_unit),
             },
         };
         let Some((text, codes)) = unit else { return Ok(number) };
         let unknown = |vocabulary: &str| Error::InvalidUnit {
             unit: text.clone(),
-            reason: format!("no unit of {vocabulary} that UCUM has exactly"),
+            reason: format!("not a {vocabulary} unit with an exact UCUM equivalent"),
         };
         let named = match codes {
-            Codes::Ucum => text.as_str(),
-            Codes::Cefact => cefact::ucum_of(&text).ok_or_else(|| unknown("UN/CEFACT Recommendation 20"))?,
-            Codes::Senml => senml::ucum_of(&text).ok_or_else(|| unknown("SenML"))?,
+            UnitVocabulary::Ucum => text.as_str(),
+            UnitVocabulary::Cefact => cefact::to_ucum(&text).ok_or_else(|| unknown("UN/CEFACT Recommendation 20"))?,
+            UnitVocabulary::Senml => senml::to_ucum(&text).ok_or_else(|| unknown("SenML"))?,
         };
-        converted(&number, named, to, work)
+        convert_dynamic(&number, named, to, work)
     }
 }
 
-/// A number in another unit, from one that a payload names.
-fn converted(number: &Rational, from: &str, to: &str, work: &mut Work<'_>) -> Result<Rational, Error> {
+/// Converts a number from a unit that the payload specifies at run time.
+fn convert_dynamic(number: &Rational, from: &str, to: &str, work: &mut Work<'_>) -> Result<Rational, Error> {
     if from == to {
         return Ok(number.clone());
     }
     work.spend(prices::UNIT_BYTE, from.len().saturating_add(to.len()))?;
     let to = Unit::parse(to)?;
     let between = |from: &str| Unit::parse(from).and_then(|from| Conversion::new(&from, &to));
-    let conversion = match (between(from), usual(from)) {
+    let conversion = match (between(from), from_common_spelling(from)) {
         (Err(error), Some(unit)) => {
             work.spend(prices::UNIT_BYTE, unit.len())?;
             between(&unit).map_err(|_| error)
@@ -160,11 +168,12 @@ fn converted(number: &Rational, from: &str, to: &str, work: &mut Work<'_>) -> Re
     conversion.apply(number)
 }
 
-/// OPC UA writes a code as the number that its letters are: 4408652 is CEL (part 8, section 5.6.4.3).
-fn code_of(number: &Rational) -> Result<String, Error> {
+/// Decodes an OPC UA unit ID, which is the ASCII code read as an integer. For example, 4408652 is `CEL` (OPC UA part 8,
+/// section 5.6.4.3).
+fn cefact_code(number: &Rational) -> Result<String, Error> {
     let letters = number.to_scaled(0, Rounding::Exact)?.to_bytes_be().1;
     String::from_utf8(letters).map_err(|_| Error::InvalidValue {
-        needed: "a code of UN/CEFACT Recommendation 20",
-        found: Reading::Number(number.clone()).shown(),
+        needed: "a UN/CEFACT Recommendation 20 code",
+        found: RawValue::Number(number.clone()).describe(),
     })
 }

@@ -1,5 +1,5 @@
-//! Data of a record: EN 13757-3, table 4 and annex A.
-use super::Reader;
+//! Decodes the data field of a record (EN 13757-3, table 4 and annex A).
+use super::MbusReader;
 use crate::{
     error::Error,
     number::{Decimal, float32},
@@ -9,22 +9,22 @@ use num_bigint::{BigInt, Sign};
 
 pub(super) enum Data<'a> {
     Nothing,
-    /// Two's complement, the lowest byte first.
+    /// A little-endian two's complement integer.
     Integer(&'a [u8]),
-    /// Two digits a byte, the lowest first.
+    /// A little-endian BCD number.
     Decimal(&'a [u8]),
-    /// The same, below zero.
+    /// A negative little-endian BCD number.
     NegativeDecimal(&'a [u8]),
-    /// Of more than 64 bits: no quantity is so large.
+    /// A binary value of more than 64 bits, which is too large to be a quantity.
     Long(&'a [u8]),
     Real(&'a [u8]),
-    /// Backwards.
+    /// A string, stored in reverse order.
     Text(&'a [u8]),
 }
 
 impl<'a> Data<'a> {
-    /// Reads data of the kind that a record's first byte names.
-    pub(super) fn read(kind: u8, reader: &mut Reader<'a>) -> Result<Self, Error> {
+    /// Reads a data field. `kind` is the low nibble of the record's DIF.
+    pub(super) fn read(kind: u8, reader: &mut MbusReader<'a>) -> Result<Self, Error> {
         Ok(match kind {
             0 | 8 => Self::Nothing,
             1..=4 => Self::Integer(reader.take(usize::from(kind))?),
@@ -41,13 +41,13 @@ impl<'a> Data<'a> {
                     0xd0..=0xd9 => Self::NegativeDecimal(reader.take(usize::from(length & 0x0f))?),
                     0xe0..=0xef => Self::Integer(reader.take(usize::from(length & 0x0f))?),
                     0xf0..=0xf4 => Self::Long(reader.take(usize::from(length.saturating_sub(0xec)).saturating_mul(4))?),
-                    _ => return Err(Error::payload(reader.at, "data of a length that is not known")),
+                    _ => return Err(Error::payload(reader.at, "unsupported variable-length data type")),
                 }
             }
         })
     }
 
-    /// The value, as a multiple of a power of ten; none if the meter has none.
+    /// Returns the value scaled by `10^exponent`, or `None` if the meter reports no value.
     pub(super) fn value(&self, exponent: i32) -> Result<Option<Measurement>, Error> {
         let number = match self {
             Self::Nothing => return Ok(None),
@@ -65,7 +65,7 @@ impl<'a> Data<'a> {
             }
             Self::Decimal(bytes) | Self::NegativeDecimal(bytes) => {
                 let digits = digits(bytes);
-                // F in the place of the highest digit is a minus; other digits above nine tell of errors.
+                // 0xF in the top digit is a minus sign. Any other non-decimal digit indicates a meter error.
                 let (sign, digits) = digits.strip_prefix('f').map_or((1, digits.as_str()), |rest| (-1, rest));
                 let Some(number) = BigInt::parse_bytes(digits.as_bytes(), 10) else { return Ok(None) };
                 let sign = if matches!(self, Self::NegativeDecimal(_)) { -1 } else { sign };
@@ -75,7 +75,7 @@ impl<'a> Data<'a> {
         Ok(Some(Measurement::Number(number)))
     }
 
-    /// The number of a meter (EN 13757-3, 7.5.1): eight digits, before its maker, version and medium.
+    /// Extracts the eight-digit meter number, which precedes the manufacturer, version and medium (EN 13757-3, 7.5.1).
     pub(super) fn identification(self) -> Self {
         match self {
             Self::Integer(bytes) if bytes.len() == 8 => Self::Decimal(bytes.get(..4).unwrap_or_default()),
@@ -83,12 +83,12 @@ impl<'a> Data<'a> {
         }
     }
 
-    /// The date, or date and time, without a zone: types G, F and I.
+    /// Decodes a date or a local date and time (types G, F and I).
     pub(super) fn time(&self) -> Option<String> {
         let Self::Integer(bytes) = self else { return None };
         let word = u64::try_from(BigInt::from_bytes_le(Sign::Plus, bytes)).ok()?;
         let bits = |lowest: u32, count: u32| word.wrapping_shr(lowest) & 1u64.wrapping_shl(count).saturating_sub(1);
-        // Where the day begins, and the clock before it.
+        // The bit offset of the date, and the time of day that precedes it.
         let (day, clock) = match bytes.len() {
             2 => (0u32, String::new()),
             4 if bits(7, 1) == 0 => (16, format!("T{:02}:{:02}:00", bits(8, 5), bits(0, 6))),
@@ -103,7 +103,7 @@ impl<'a> Data<'a> {
     }
 }
 
-/// Two digits a byte, the highest first.
+/// Formats little-endian BCD as digits, most significant first.
 pub(super) fn digits(bytes: &[u8]) -> String {
     bytes.iter().rev().map(|byte| format!("{byte:02x}")).collect()
 }

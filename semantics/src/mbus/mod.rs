@@ -1,14 +1,15 @@
-//! Telegrams of M-Bus meters (EN 13757-3), wired and wireless, as records: a name, a number and its unit for each.
+//! Decodes wired and wireless M-Bus telegrams (EN 13757-3) into records with a name, a value and a unit.
 //!
 //! ```text
-//!  68 L L 68  C A CI  ...  checksum 16          wired, the whole frame
-//!  L 44  manufacturer number version medium  CI ...    wireless, without checksums
-//!  72 or 7a  header ...                         from the application layer on
-//!  DIF DIFE*  VIF VIFE*  data                   records alone
+//!  68 L L 68  C A CI  ...  checksum 16                 wired long frame
+//!  L 44  manufacturer number version medium  CI ...    wireless frame without CRCs
+//!  72 or 7a  header ...                                application layer only
+//!  DIF DIFE*  VIF VIFE*  data                          data records only
 //! ```
 //!
-//! Names are those of [`quantity`]: `energy`, `volume`, `flow temperature`, with what tells several apart: `energy max`,
-//! `volume storage 1`, `energy tariff 2`. `id` and `manufacturer` are the meter's. Times are text without a zone, as meters have them.
+//! A record is named after its [`quantity`], such as `energy`, `volume` or `flow temperature`. Suffixes distinguish
+//! records of the same quantity: `energy max`, `volume storage 1`, `energy tariff 2`. The records `id` and
+//! `manufacturer` identify the meter. Times are strings without a UTC offset, because meters use local time.
 mod data;
 mod quantity;
 
@@ -21,20 +22,20 @@ use crate::{
 use data::Data;
 use std::collections::BTreeMap;
 
-/// Reads a telegram. `now_ms` is the time of its records.
+/// Decodes a telegram. Every record gets the time `now_ms`.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where it leaves the standard, and for one that is enciphered.
+/// Returns [`Error::MalformedPayload`] if the telegram is invalid or encrypted.
 pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Vec<Record>, Error> {
-    let mut reader = Reader { bytes, at: 0 };
+    let mut reader = MbusReader { bytes, at: 0 };
     let mut found = Vec::new();
     reader.frame(&mut found)?;
     while let Some(dif) = reader.bytes.get(reader.at).copied() {
         work.step()?;
         match dif {
-            // What fills up the blocks of a cipher.
+            // Idle filler, which pads cipher blocks.
             0x2f => reader.at = reader.at.saturating_add(1),
-            // What only the maker can read, and telegrams that follow.
+            // The rest is manufacturer-specific data. 0x1f also signals that more telegrams follow.
             0x0f | 0x1f => break,
             _ => {
                 work.number(64)?;
@@ -43,7 +44,7 @@ pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Ve
         }
     }
     let time = Decimal::new(now_ms, -3)?;
-    let record = |(name, unit, value): Found| Record {
+    let record = |(name, unit, value): MbusRecord| Record {
         name,
         unit: Some(unit.to_owned()).filter(|unit| !unit.is_empty()),
         time_ms: now_ms,
@@ -56,26 +57,26 @@ pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Ve
     Ok(found.into_iter().map(record).collect())
 }
 
-/// Name, unit of UCUM, value.
-type Found = (String, &'static str, Measurement);
+/// A record's name, UCUM unit and value.
+type MbusRecord = (String, &'static str, Measurement);
 
-/// Data information and value information go on after their first byte at most so often.
+/// The maximum number of extension bytes (DIFE or VIFE) after a DIF or VIF.
 const EXTENSIONS_MAX: usize = 10;
-const MORE: u8 = 0x80;
+const EXTENSION_BIT: u8 = 0x80;
 
-struct Reader<'a> {
+struct MbusReader<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-impl<'a> Reader<'a> {
-    /// Passes what stands before the records, and ends the telegram where they end.
-    fn frame(&mut self, found: &mut Vec<Found>) -> Result<(), Error> {
+impl<'a> MbusReader<'a> {
+    /// Consumes the frame and headers, and truncates the input at the end of the data records.
+    fn frame(&mut self, found: &mut Vec<MbusRecord>) -> Result<(), Error> {
         let bytes = self.bytes;
         let length = |at: usize| bytes.get(at).map(|length| usize::from(*length));
         if self.bytes.first() == Some(&0x68) && self.bytes.get(3) == Some(&0x68) && length(1) == length(2) {
             let end = length(1).unwrap_or(0).saturating_add(4);
-            self.bytes = self.bytes.get(..end).ok_or(Error::payload(0, "the telegram is shorter than it says"))?;
+            self.bytes = self.bytes.get(..end).ok_or(Error::payload(0, "telegram is shorter than its length field"))?;
             self.at = 6;
         } else if self.bytes.get(1) == Some(&0x44)
             && length(0).is_some_and(|length| length.saturating_add(1) == self.bytes.len())
@@ -87,7 +88,7 @@ impl<'a> Reader<'a> {
         } else if !matches!(self.bytes.first(), Some(0x72 | 0x7a | 0x78)) {
             return Ok(());
         }
-        // Link layers and their parts (EN 13757-4 and -7), which say nothing about values.
+        // Skip the extended link layer and the authentication layer (EN 13757-4 and -7), which carry no values.
         while let Some(layer) = self.bytes.get(self.at) {
             let length = match layer {
                 0x8c => 3,
@@ -109,34 +110,37 @@ impl<'a> Reader<'a> {
             }
             Some(0x7a) => self.status(),
             Some(0x78) => Ok(()),
-            _ => Err(Error::payload(self.at.saturating_sub(1), "an answer of a meter has 72, 7a or 78 here")),
+            _ => Err(Error::payload(self.at.saturating_sub(1), "unsupported CI field; expected 0x72, 0x7a or 0x78")),
         }
     }
 
-    /// Access number, status, and how the rest is enciphered.
+    /// Reads the access number, the status and the configuration word, which holds the encryption mode.
     fn status(&mut self) -> Result<(), Error> {
         let word = self.take(4)?.get(2..).unwrap_or_default();
         let mode = word.get(1).map_or(0, |high| high & 0x1f);
         if mode == 7 {
-            // It has one byte more of its own.
+            // Mode 7 has an additional configuration byte.
             self.take(1)?;
         }
-        // One that was opened begins with two bytes that say nothing.
-        let is_open = self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(&[0x2f, 0x2f]));
-        // Modes that no standard has are what makers write there who encipher nothing.
-        if mode == 0 || mode > 16 || is_open {
+        // Decrypted data starts with two filler bytes.
+        let is_decrypted = self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(&[0x2f, 0x2f]));
+        // Some manufacturers put undefined mode numbers in unencrypted telegrams.
+        if mode == 0 || mode > 16 || is_decrypted {
             return Ok(());
         }
-        Err(Error::payload(self.at, "the telegram is enciphered: it must be opened before it comes to the chain"))
+        Err(Error::payload(
+            self.at,
+            "the telegram is encrypted; it must be decrypted before it is submitted to the chain",
+        ))
     }
 
-    fn number(&mut self, found: &mut Vec<Found>) -> Result<(), Error> {
+    fn number(&mut self, found: &mut Vec<MbusRecord>) -> Result<(), Error> {
         found.push(("id".to_owned(), "", Measurement::Text(data::digits(self.take(4)?))));
         Ok(())
     }
 
-    /// Three letters of five bits.
-    fn manufacturer(&mut self, found: &mut Vec<Found>) -> Result<(), Error> {
+    /// Reads the manufacturer code, which is three letters of five bits each.
+    fn manufacturer(&mut self, found: &mut Vec<MbusRecord>) -> Result<(), Error> {
         let word = self.take(2)?.iter().rev().fold(0u16, |word, byte| word << 8 | u16::from(*byte));
         let letter = |shift: u32| u8::try_from(word.wrapping_shr(shift) & 0x1f).unwrap_or(0).saturating_add(b'@');
         let letters = [10, 5, 0].map(|shift| char::from(letter(shift))).iter().collect();
@@ -144,13 +148,13 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// None for what has no value.
-    fn record(&mut self) -> Result<Option<Found>, Error> {
+    /// Reads one data record. Returns `None` if it has no valid value.
+    fn record(&mut self) -> Result<Option<MbusRecord>, Error> {
         let dif = self.byte()?;
         let (mut storage, mut tariff, mut part) = (u64::from(dif >> 6 & 1), 0u64, 0u64);
         let mut last = dif;
         let mut position = 0u32;
-        while last & MORE != 0 {
+        while last & EXTENSION_BIT != 0 {
             last = self.extension(position)?;
             let shifted = |bits: u8, each: u32, from: u32| {
                 u64::from(bits).wrapping_shl(position.wrapping_mul(each).wrapping_add(from))
@@ -172,7 +176,7 @@ impl<'a> Reader<'a> {
         name.push_str(match dif >> 4 & 3 {
             1 => " max",
             2 => " min",
-            // A value from the time of an error is none of now.
+            // A value recorded during an error state is not a current value.
             3 => return Ok(None),
             _ => "",
         });
@@ -188,29 +192,29 @@ impl<'a> Reader<'a> {
         Ok(value.map(|value| (name, if matches!(value, Measurement::Number(_)) { quantity.unit } else { "" }, value)))
     }
 
-    /// What the value information says.
+    /// Reads the value information block (VIF and VIFEs).
     fn quantity(&mut self) -> Result<quantity::Quantity, Error> {
         let first = self.byte()?;
         let mut quantity = match first {
             0xfb | 0xfd => {
                 let code = self.byte()?;
-                let quantity = quantity::of(Some(first), code & !MORE);
-                if code & MORE != 0 { self.changed(quantity)? } else { quantity }
+                let quantity = quantity::lookup(Some(first), code & !EXTENSION_BIT);
+                if code & EXTENSION_BIT != 0 { self.read_extensions(quantity)? } else { quantity }
             }
-            // A text that names the unit follows, written backwards.
+            // A plain-text unit follows, in reverse order.
             0x7c | 0xfc => {
                 let length = usize::from(self.byte()?);
                 let name: String = self.take(length)?.iter().rev().copied().map(char::from).collect();
-                let quantity = quantity::Quantity { name, ..quantity::of(None, 0x7f) };
-                if first & MORE != 0 { self.changed(quantity)? } else { quantity }
+                let quantity = quantity::Quantity { name, ..quantity::lookup(None, 0x7f) };
+                if first & EXTENSION_BIT != 0 { self.read_extensions(quantity)? } else { quantity }
             }
             _ => {
-                let code = first & !MORE;
-                let quantity = quantity::of(None, code);
-                match (first & MORE != 0, code) {
+                let code = first & !EXTENSION_BIT;
+                let quantity = quantity::lookup(None, code);
+                match (first & EXTENSION_BIT != 0, code) {
                     (false, _) => quantity,
-                    (true, quantity::MAKERS) => self.named_by_maker(quantity, 0)?,
-                    (true, _) => self.changed(quantity)?,
+                    (true, quantity::MANUFACTURER_SPECIFIC) => self.read_manufacturer_codes(quantity, 0)?,
+                    (true, _) => self.read_extensions(quantity)?,
                 }
             }
         };
@@ -218,27 +222,32 @@ impl<'a> Reader<'a> {
         Ok(quantity)
     }
 
-    /// What later bytes change of a quantity.
-    fn changed(&mut self, mut quantity: quantity::Quantity) -> Result<quantity::Quantity, Error> {
+    /// Applies the VIFE bytes that follow to a quantity.
+    fn read_extensions(&mut self, mut quantity: quantity::Quantity) -> Result<quantity::Quantity, Error> {
         for position in 0u32.. {
             let code = self.extension(position)?;
-            if code == MORE | quantity::MAKERS {
-                return self.named_by_maker(quantity, position.saturating_add(1));
+            if code == EXTENSION_BIT | quantity::MANUFACTURER_SPECIFIC {
+                return self.read_manufacturer_codes(quantity, position.saturating_add(1));
             }
-            quantity.change(code & !MORE);
-            if code & MORE == 0 {
+            quantity.change(code & !EXTENSION_BIT);
+            if code & EXTENSION_BIT == 0 {
                 break;
             }
         }
         Ok(quantity)
     }
 
-    /// Codes that only the maker's documents explain: they tell its quantities apart, and change nothing that is known here.
-    fn named_by_maker(&mut self, mut quantity: quantity::Quantity, from: u32) -> Result<quantity::Quantity, Error> {
+    /// Appends manufacturer-specific VIFE codes to the name. They distinguish quantities but are otherwise not
+    /// interpreted.
+    fn read_manufacturer_codes(
+        &mut self,
+        mut quantity: quantity::Quantity,
+        from: u32,
+    ) -> Result<quantity::Quantity, Error> {
         for position in from.. {
             let code = self.extension(position)?;
-            quantity.name.push_str(&format!(" {:02x}", code & !MORE));
-            if code & MORE == 0 {
+            quantity.name.push_str(&format!(" {:02x}", code & !EXTENSION_BIT));
+            if code & EXTENSION_BIT == 0 {
                 break;
             }
         }
@@ -248,7 +257,7 @@ impl<'a> Reader<'a> {
     fn extension(&mut self, position: u32) -> Result<u8, Error> {
         match usize::try_from(position).is_ok_and(|position| position < EXTENSIONS_MAX) {
             true => self.byte(),
-            false => Err(Error::payload(self.at, "more than ten extensions of a record")),
+            false => Err(Error::payload(self.at, "record has more than ten extension bytes")),
         }
     }
 
@@ -258,13 +267,13 @@ impl<'a> Reader<'a> {
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], Error> {
         let end = self.at.saturating_add(count);
-        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "the telegram ends early"))?;
+        let bytes = self.bytes.get(self.at..end).ok_or(Error::payload(self.at, "unexpected end of telegram"))?;
         self.at = end;
         Ok(bytes)
     }
 }
 
-/// Of a name that a meter gives itself.
+/// The maximum length of a quantity name, in characters. Meters can supply their own names.
 const NAME_CHARACTERS_MAX: usize = 32;
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 use super::*;
-use crate::{Counter, limits::PAYLOAD_BYTES_MAX};
+use crate::{WorkCounter, limits::PAYLOAD_BYTES_MAX};
 use alloy_primitives::hex;
 
 fn read(digits: &str) -> Result<Vec<String>, Error> {
     let bytes = hex::decode(digits.replace([' ', '\n'], "")).unwrap();
-    let records = parse(&bytes, 0, &mut Work::new(&mut Counter::default()))?;
-    let shown = |record: &Record| {
+    let records = parse(&bytes, 0, &mut Work::new(&mut WorkCounter::default()))?;
+    let describe = |record: &Record| {
         let value = match record.value.as_ref().unwrap() {
             Measurement::Number(number) => number.to_string(),
             Measurement::Text(text) => text.clone(),
@@ -13,11 +13,11 @@ fn read(digits: &str) -> Result<Vec<String>, Error> {
         };
         format!("{}={value}{}", record.name, record.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default())
     };
-    Ok(records.iter().map(shown).collect())
+    Ok(records.iter().map(describe).collect())
 }
 
 #[test]
-fn records_have_names_numbers_and_units() {
+fn decodes_record_names_values_and_units() {
     for (bytes, expected) in [
         ("0a5a 15f2", "flow temperature=-21.5 Cel"),
         ("0c06 78563412", "energy=12345678000 W.h"),
@@ -39,12 +39,12 @@ fn records_have_names_numbers_and_units() {
         ("0d78 04 34333231", "fabrication number=1234"),
         ("01fd17 00", "error flags=0"),
         ("017f 05", "vif 7f=5"),
-        // Of Kamstrup: an energy that its documents call E8. Behind ff no code has the meaning of the standard.
+        // Kamstrup's energy register E8. Codes after 0xff are manufacturer-specific and lose their standard meaning.
         ("04ff 07 39300000", "vif 7f 07=12345"),
         ("04ff f407 39300000", "vif 7f 74 07=12345"),
         ("0493 ff74 39300000", "volume 74=12.345 m3"),
         ("04fc 02 5744 74 01000000", "DW=0.01"),
-        // When it was so, how long, how often.
+        // Timestamps, durations and counts that are derived from a quantity.
         ("94 10 da 6f 32147a18", "flow temperature time max tariff 1=2011-08-26T20:50:00"),
         ("02bb 52 0500", "volume flow exceed duration=5 h"),
         ("02bb 41 0300", "volume flow exceeds=3"),
@@ -53,13 +53,13 @@ fn records_have_names_numbers_and_units() {
     ] {
         assert_eq!(read(bytes).unwrap_or_else(|error| panic!("{bytes}: {error}")), [expected], "{bytes}");
     }
-    // Nothing there: digits of F, an invalid time, no data, a value from the time of an error, what fills up.
+    // None of these has a value: all-ones BCD, an invalid digit, an invalid time, no data, an error state, and filler.
     assert_eq!(read("0a5a ffff 0c06 7856341a 046d 8011523c 0006 3113 05 2f2f 0f 01"), Ok(Vec::new()));
 }
 
-/// A heat meter's answer, as wired and as wireless telegram.
+/// The same heat meter response in wired and wireless framings.
 #[test]
-fn frames_are_passed_with_the_number_of_the_meter() {
+fn parses_frame_headers_and_meter_identity() {
     let records = "0c06 78563412 0a5a 1502";
     let header = "78563412 2d2c 35 04 01 00 0000";
     let expected = ["id=12345678", "manufacturer=KAM", "energy=12345678000 W.h", "flow temperature=21.5 Cel"];
@@ -78,27 +78,27 @@ fn frames_are_passed_with_the_number_of_the_meter() {
         found.sort_by_key(|record| expected.iter().position(|known| known == record));
         assert_eq!(found, expected, "{telegram}");
     }
-    let enciphered = read("19 44 2d2c 78563412 35 04 7a 01 00 2005 aabbccddeeff0011223344").unwrap_err();
-    assert!(enciphered.to_string().contains("enciphered"), "{enciphered}");
+    let encrypted = read("19 44 2d2c 78563412 35 04 7a 01 00 2005 aabbccddeeff0011223344").unwrap_err();
+    assert!(encrypted.to_string().contains("encrypted"), "{encrypted}");
 }
 
 #[test]
-fn telegrams_that_break_off_are_refused() {
+fn rejects_truncated_telegrams() {
     for bytes in
         ["0c", "0c06", "0c06 7856", "0df8 ca 01", "68 20 20 68 08 01 72", "72 00", "68 03 03 68 08 01 51 00 16"]
     {
         assert!(matches!(read(bytes), Err(Error::MalformedPayload { .. })), "{bytes}");
     }
-    // Ten extensions are read, more are none.
+    // At most ten extension bytes are allowed.
     let extended = |count: usize| format!("04{}{:02x} 01000000", "ff".repeat(count), 0x3b);
     assert!(read(&extended(9)).is_ok() && read(&extended(11)).is_err());
     let long = vec![0x2f; PAYLOAD_BYTES_MAX];
-    assert!(matches!(parse(&long, 0, &mut Work::new(&mut Counter::default())), Err(Error::LimitExceeded { .. })));
+    assert!(matches!(parse(&long, 0, &mut Work::new(&mut WorkCounter::default())), Err(Error::LimitExceeded { .. })));
 }
 
 #[test]
-fn a_long_name_is_cut_between_characters() {
-    // A unit in plain text, backwards: a letter, then signs of two bytes each in UTF-8.
+fn truncates_long_names_at_character_boundary() {
+    // A reversed plain-text unit: one ASCII letter followed by characters that take two bytes in UTF-8.
     let telegram = format!("017c 29 {}61 05", "b0".repeat(40));
     assert_eq!(read(&telegram), Ok(vec![format!("a{}=5", "°".repeat(31))]));
 }

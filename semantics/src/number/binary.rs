@@ -1,33 +1,33 @@
-//! IEEE 754 numbers as the exact fractions that they are, read from their bits.
+//! Exact conversions between IEEE 754 bit patterns and decimals.
 use super::{Decimal, divided_by_power_of_two};
 use crate::error::Error;
 use num_bigint::BigInt;
 
-/// binary16 by its bits. `None` for infinities and what is not a number.
+/// Converts binary16 bits to an exact decimal. Returns `None` for infinities and NaN.
 ///
 /// # Errors
-/// None in practice: every such number is inside the limits.
+/// Never fails in practice, because every finite value is within the limits.
 pub fn float16(bits: u16) -> Result<Option<Decimal>, Error> {
     decode(u64::from(bits), 5, 10)
 }
 
-/// binary32 by its bits. `None` for infinities and what is not a number.
+/// Converts binary32 bits to an exact decimal. Returns `None` for infinities and NaN.
 ///
 /// # Errors
-/// None in practice: every such number is inside the limits.
+/// Never fails in practice, because every finite value is within the limits.
 pub fn float32(bits: u32) -> Result<Option<Decimal>, Error> {
     decode(u64::from(bits), 8, 23)
 }
 
-/// binary64 by its bits. `None` for infinities and what is not a number.
+/// Converts binary64 bits to an exact decimal. Returns `None` for infinities and NaN.
 ///
 /// # Errors
-/// None in practice: every such number is inside the limits.
+/// Never fails in practice, because every finite value is within the limits.
 pub fn float64(bits: u64) -> Result<Option<Decimal>, Error> {
     decode(bits, 11, 52)
 }
 
-/// IEEE 754-2008, 3.4: sign, biased exponent, trailing significand.
+/// Decodes the sign, biased exponent and trailing significand (IEEE 754-2008, 3.4).
 fn decode(bits: u64, exponent_bits: u32, fraction_bits: u32) -> Result<Option<Decimal>, Error> {
     let mask = |count: u32| 1u64.checked_shl(count).unwrap_or(0).wrapping_sub(1);
     let fraction = bits & mask(fraction_bits);
@@ -44,7 +44,7 @@ fn decode(bits: u64, exponent_bits: u32, fraction_bits: u32) -> Result<Option<De
     if significand == 0 {
         return Ok(Some(Decimal::from(0)));
     }
-    // The fewest digits: no factors of two that cancel.
+    // Cancel factors of two to minimize the number of digits.
     while significand.is_multiple_of(2) && exponent < 0 {
         significand = significand.wrapping_shr(1);
         exponent = exponent.saturating_add(1);
@@ -60,10 +60,10 @@ fn decode(bits: u64, exponent_bits: u32, fraction_bits: u32) -> Result<Option<De
     Ok(Some(decimal))
 }
 
-/// The binary64 number nearest to a decimal, if it is exactly that: for writing CBOR. Searches no digits: the number must
-/// be a fraction with a power of two as denominator.
+/// Returns the binary64 bits of a decimal for CBOR encoding, or `None` if the conversion would not be exact. The
+/// number's denominator must be a power of two.
 pub(crate) fn to_float64(number: &Decimal) -> Option<u64> {
-    // Beyond every number of 53 bits times a power of two that binary64 has.
+    // No binary64 value is this large when written as a decimal.
     if number.bits() > 8_192 {
         return None;
     }
@@ -88,22 +88,25 @@ pub(crate) fn to_float64(number: &Decimal) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn shown(value: Result<Option<Decimal>, Error>) -> String {
+    fn format_float(value: Result<Option<Decimal>, Error>) -> String {
         value.unwrap().map_or("none".into(), |number| number.to_string())
     }
 
     #[test]
-    fn binary_numbers_are_read_exactly() {
-        assert_eq!(shown(float16(0x3e00)), "1.5");
-        assert_eq!(shown(float16(0x0001)), "0.000000059604644775390625");
-        assert_eq!(shown(float16(0xfbff)), "-65504");
-        assert_eq!(shown(float32(0x41b8_cccd)), "23.1000003814697265625");
-        assert_eq!(shown(float64(0x3ff3_3333_3333_3333)), "1.1999999999999999555910790149937383830547332763671875");
-        assert_eq!(shown(float64(0x8000_0000_0000_0000)), "0");
+    fn converts_floats_exactly() {
+        assert_eq!(format_float(float16(0x3e00)), "1.5");
+        assert_eq!(format_float(float16(0x0001)), "0.000000059604644775390625");
+        assert_eq!(format_float(float16(0xfbff)), "-65504");
+        assert_eq!(format_float(float32(0x41b8_cccd)), "23.1000003814697265625");
+        assert_eq!(
+            format_float(float64(0x3ff3_3333_3333_3333)),
+            "1.1999999999999999555910790149937383830547332763671875"
+        );
+        assert_eq!(format_float(float64(0x8000_0000_0000_0000)), "0");
     }
 
     #[test]
-    fn infinities_and_not_numbers_are_no_value() {
+    fn infinities_and_nan_have_no_value() {
         for bits in [0x7c00, 0xfc00, 0x7e01] {
             assert_eq!(float16(bits), Ok(None));
         }

@@ -1,4 +1,4 @@
-//! Decimals: `number * 10^exponent`.
+//! Exact decimal numbers of the form `number * 10^exponent`.
 use super::{Rational, Rounding, power_of_ten};
 use crate::{
     error::Error,
@@ -8,24 +8,24 @@ use num_bigint::{BigInt, Sign};
 use num_traits::Zero;
 use std::{cmp::Ordering, fmt};
 
-/// An exact decimal number. Equal numbers compare equal however they are written.
+/// An exact decimal number. Comparisons use the numeric value, so `1.50` equals `15e-1`.
 #[derive(Debug, Clone)]
 pub struct Decimal {
     number: BigInt,
     exponent: i32,
 }
 
-/// [`Decimal::bits`] of an `i32`, also of one that came as a binary64.
+/// An upper bound on [`Decimal::bits`] for an `i32` value, even one that was decoded from binary64.
 const SMALL_BITS_MAX: u64 = 512;
 
 impl Decimal {
-    /// `number * 10^exponent`.
+    /// Creates the decimal `number * 10^exponent`.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] beyond [`DIGITS_MAX`] or [`EXPONENT_MAX`].
+    /// Returns [`Error::LimitExceeded`] if it exceeds [`DIGITS_MAX`] or [`EXPONENT_MAX`].
     pub fn new(number: impl Into<BigInt>, exponent: i32) -> Result<Self, Error> {
         let number = number.into();
-        // A digit has less than 3.322 bits.
+        // A decimal digit takes less than 3.322 bits.
         if number.bits() > u64::try_from(DIGITS_MAX).unwrap_or(0).saturating_mul(3_322).div_ceil(1_000) {
             return Err(Error::limit("digits", DIGITS_MAX));
         }
@@ -35,17 +35,17 @@ impl Decimal {
         Ok(Self { number, exponent })
     }
 
-    /// Reads `-?digits[.digits][(e|E)[+-]digits]`, the whole text. Zeros around the significant digits cost nothing.
+    /// Parses `-?digits[.digits][(e|E)[+-]digits]`. Leading and trailing zeros do not count toward the digit limit.
     ///
     /// # Errors
-    /// The offset of the first byte that does not fit, as [`Error::MalformedPayload`]; [`Error::LimitExceeded`].
+    /// Returns [`Error::MalformedPayload`] with the offset of the invalid part, or an error if a limit is exceeded.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let (negative, mantissa) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
             None => (false, text),
         };
         let sign_bytes = usize::from(negative);
-        let (mantissa, written) = match mantissa.find(['e', 'E']) {
+        let (mantissa, exponent_text) = match mantissa.find(['e', 'E']) {
             Some(at) => {
                 let (mantissa, exponent) = mantissa.split_at(at);
                 (mantissa, exponent.get(1..).unwrap_or_default())
@@ -53,7 +53,8 @@ impl Decimal {
             None => (mantissa, "0"),
         };
         let exponent_at = sign_bytes.saturating_add(mantissa.len()).saturating_add(1);
-        let exponent = parse_exponent(written).ok_or_else(|| Error::payload(exponent_at, "an exponent has digits"))?;
+        let exponent = parse_exponent(exponent_text)
+            .ok_or_else(|| Error::payload(exponent_at, "expected digits in the exponent"))?;
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
         let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         if !is_number(whole) || !is_number(fraction) {
@@ -71,17 +72,17 @@ impl Decimal {
         Self::new(if negative { -number } else { number }, exponent)
     }
 
-    /// The integer before the power of ten.
+    /// Returns the significand.
     pub fn number(&self) -> &BigInt {
         &self.number
     }
 
-    /// The power of ten.
+    /// Returns the decimal exponent.
     pub fn exponent(&self) -> i32 {
         self.exponent
     }
 
-    /// As a fraction.
+    /// Converts the number to a rational.
     pub fn to_rational(&self) -> Rational {
         let power = power_of_ten(self.exponent.unsigned_abs());
         if self.exponent < 0 {
@@ -91,10 +92,10 @@ impl Decimal {
         }
     }
 
-    /// The sum, without a detour over fractions.
+    /// Adds two decimals without converting them to rationals.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] if it has more than [`DIGITS_MAX`] digits.
+    /// Returns [`Error::LimitExceeded`] if the sum has more than [`DIGITS_MAX`] digits.
     pub fn add(&self, other: &Self) -> Result<Self, Error> {
         let (high, low) = if self.exponent >= other.exponent { (self, other) } else { (other, self) };
         if high.is_zero() || low.is_zero() {
@@ -107,12 +108,13 @@ impl Decimal {
         Self::new(&high.number * power_of_ten(gap) + &low.number, low.exponent)
     }
 
-    /// The integer that this is.
+    /// Returns the value as an integer, or `None` if it has a fractional part.
     pub fn to_integer(&self) -> Option<BigInt> {
         self.to_rational().to_scaled(0, Rounding::Exact).ok()
     }
 
-    /// The number, if it is an `i32`. Far exponents are refused before their power is computed, which nobody would pay for.
+    /// Returns the value if it is an `i32`. Large exponents are rejected early, because computing their power is not
+    /// metered.
     pub(crate) fn to_i32(&self) -> Option<i32> {
         if self.bits() > SMALL_BITS_MAX {
             return self.is_zero().then_some(0);
@@ -120,21 +122,22 @@ impl Decimal {
         i32::try_from(self.to_integer()?).ok()
     }
 
-    /// Whether this is zero.
+    /// Returns whether the number is zero.
     pub fn is_zero(&self) -> bool {
         self.number.is_zero()
     }
 
-    /// Bits of the fraction's larger part: what arithmetic on it costs.
+    /// Returns an upper bound on the size of the number as a fraction, in bits. It determines the cost of arithmetic.
     pub fn bits(&self) -> u64 {
         self.number.bits().saturating_add(u64::from(self.exponent.unsigned_abs()).saturating_mul(4))
     }
 }
 
-/// The digits before and after a point as one number without zeros at its end, and how many of these there were.
+/// Joins the integer and fractional digits into one integer. Returns it without trailing zeros, and the number of zeros
+/// removed.
 fn significant(whole: &str, fraction: &str) -> Result<(BigInt, i64), Error> {
     if whole.len().saturating_add(fraction.len()) <= SHORT_DIGITS_MAX {
-        // As nearly all numbers of devices: without any text in between.
+        // Fast path without allocation, which covers nearly all device values.
         let digits = whole.bytes().chain(fraction.bytes()).map(|byte| u64::from(byte.saturating_sub(b'0')));
         let mut number = digits.fold(0u64, |number, digit| number.saturating_mul(10).saturating_add(digit));
         let mut zeros = 0i64;
@@ -160,10 +163,11 @@ fn significant(whole: &str, fraction: &str) -> Result<(BigInt, i64), Error> {
     Ok((number, i64::try_from(zeros).unwrap_or(i64::MAX)))
 }
 
-/// Digits that fit a `u64` whatever they are.
+/// The number of digits that always fit in a `u64`.
 const SHORT_DIGITS_MAX: usize = 19;
 
-/// Saturates: what is too large is refused by its size, not by its writing.
+/// Parses an exponent with saturation, so that an oversized one is reported as exceeding a limit and not as a syntax
+/// error.
 fn parse_exponent(text: &str) -> Option<i64> {
     let (negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, text.get(1..)?),
@@ -173,7 +177,7 @@ fn parse_exponent(text: &str) -> Option<i64> {
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    // Far beyond every limit, and far from overflow.
+    // The cap is far above every limit and far below overflow.
     let large = 1_000_000_000_000;
     let value = digits.bytes().fold(0i64, |value, byte| {
         value.saturating_mul(10).saturating_add(i64::from(byte.saturating_sub(b'0'))).min(large)
@@ -200,14 +204,14 @@ impl From<i32> for Decimal {
 }
 
 impl Decimal {
-    /// Powers of ten: the number, without its sign, is at least the first and below the second.
+    /// Returns `(low, high)` such that `10^low <= |self| < 10^high`.
     fn magnitude(&self) -> (i64, i64) {
         let bits = i64::try_from(self.number.bits()).unwrap_or(i64::MAX);
-        // The logarithm of two to the base of ten is between 0.30102 and 0.30103.
-        let least = bits.saturating_sub(1).saturating_mul(30_102) / 100_000;
-        let below = (bits.saturating_mul(30_103) / 100_000).saturating_add(1);
+        // log10(2) is between 0.30102 and 0.30103.
+        let lower = bits.saturating_sub(1).saturating_mul(30_102) / 100_000;
+        let upper = (bits.saturating_mul(30_103) / 100_000).saturating_add(1);
         let exponent = i64::from(self.exponent);
-        (least.saturating_add(exponent), below.saturating_add(exponent))
+        (lower.saturating_add(exponent), upper.saturating_add(exponent))
     }
 }
 
@@ -231,10 +235,10 @@ impl Ord for Decimal {
         if by_sign != Ordering::Equal || self.number.is_zero() {
             return by_sign;
         }
-        // Most differ in their magnitude; the others are never far apart, so that powers of ten stay small.
-        let ((least, below), (other_least, other_below)) = (self.magnitude(), other.magnitude());
-        if below <= other_least || other_below <= least {
-            let by_size = below.cmp(&other_below).then(least.cmp(&other_least));
+        // Compare magnitudes first. If they overlap, the exponents are close, so the power of ten below stays small.
+        let ((lower, upper), (other_lower, other_upper)) = (self.magnitude(), other.magnitude());
+        if upper <= other_lower || other_upper <= lower {
+            let by_size = upper.cmp(&other_upper).then(lower.cmp(&other_lower));
             return if self.number.sign() == Sign::Minus { by_size.reverse() } else { by_size };
         }
         let gap = self.exponent.saturating_sub(other.exponent);
@@ -243,7 +247,7 @@ impl Ord for Decimal {
     }
 }
 
-/// Plain digits where that is short, else scientific.
+/// Uses plain notation if that is short enough, and scientific notation otherwise.
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = self.number.magnitude().to_string();
@@ -275,28 +279,28 @@ impl fmt::Display for Decimal {
     }
 }
 
-/// Digits up to which a number is written without exponent: those of an `int256`.
+/// The maximum number of digits in plain notation. It equals the number of digits of a 256-bit integer.
 const PLAIN_DIGITS_MAX: i32 = 78;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> String {
+    fn reformat(text: &str) -> String {
         Decimal::parse(text).map_or_else(|error| error.to_string(), |number| number.to_string())
     }
 
     #[test]
-    fn small_integers_are_taken_to_the_limit_of_their_size() {
+    fn to_i32_enforces_size_limit() {
         let one = |places: u16| Decimal::new(BigInt::from(10).pow(places.into()), -i32::from(places)).unwrap();
         assert!(one(69).bits() <= SMALL_BITS_MAX && one(70).bits() > SMALL_BITS_MAX);
         assert_eq!((one(69).to_i32(), one(70).to_i32()), (Some(1), None));
-        let of = |text| Decimal::parse(text).unwrap().to_i32();
-        assert_eq!(["-7e2", "0e4096", "1e4096", "1.5", "3e9"].map(of), [Some(-700), Some(0), None, None, None]);
+        let to_i32 = |text| Decimal::parse(text).unwrap().to_i32();
+        assert_eq!(["-7e2", "0e4096", "1e4096", "1.5", "3e9"].map(to_i32), [Some(-700), Some(0), None, None, None]);
     }
 
     #[test]
-    fn numbers_are_what_is_written() {
+    fn parses_and_formats_exactly() {
         for (text, expected) in [
             ("0", "0"),
             ("-0.000e5", "0"),
@@ -307,7 +311,7 @@ mod tests {
             ("1e80", "1e80"),
             ("1e-79", "1e-79"),
         ] {
-            assert_eq!(shown(text), expected, "{text}");
+            assert_eq!(reformat(text), expected, "{text}");
         }
         assert_eq!(Decimal::parse("1.50"), Decimal::parse("15e-1"));
         let sum = Decimal::parse("1276020076.001").unwrap().add(&Decimal::parse("-5e1").unwrap()).unwrap();
@@ -317,29 +321,29 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_an_order_however_far_they_are_apart() {
+    fn orders_numbers_across_all_magnitudes() {
         let rising = [
             "-9e4096", "-1e4096", "-10.1", "-1e1", "-9.99", "-1e-4096", "0", "1e-4096", "2e-4096", "0.99", "1",
             "1.0001", "9", "10", "1024", "1e18", "1.5e4096", "9e4096",
         ];
         let decimals = rising.map(|text| Decimal::parse(text).unwrap());
-        for (place, left) in decimals.iter().enumerate() {
+        for (index, left) in decimals.iter().enumerate() {
             for (other, right) in decimals.iter().enumerate() {
                 let fractions = left.to_rational().cmp(&right.to_rational());
-                assert_eq!((left.cmp(right), fractions), (place.cmp(&other), place.cmp(&other)), "{left} {right}");
+                assert_eq!((left.cmp(right), fractions), (index.cmp(&other), index.cmp(&other)), "{left} {right}");
             }
         }
         assert_eq!(Decimal::parse("0e5"), Decimal::parse("-0"));
     }
 
     #[test]
-    fn short_and_long_numbers_are_read_alike() {
+    fn fast_and_slow_paths_agree() {
         for digits in 1..=2 * SHORT_DIGITS_MAX {
             for text in
                 ["9".repeat(digits), format!("1{}", "0".repeat(digits - 1)), format!("0.{}7", "0".repeat(digits - 1))]
             {
                 let number = Decimal::parse(&text).unwrap();
-                // Zeros before it make it long.
+                // Leading zeros force the slow path.
                 let long = Decimal::parse(&format!(
                     "0.{}{}e{}",
                     "0".repeat(40),
@@ -354,14 +358,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_is_refused() {
+    fn rejects_invalid_numbers() {
         for text in ["", "-", ".5", "5.", "1e", "1e+", "+1", "0x1", "1_0", "1 ", "--1", "1e1.5"] {
             assert!(matches!(Decimal::parse(text), Err(Error::MalformedPayload { .. })), "{text}");
         }
     }
 
     #[test]
-    fn sizes_are_bounded_at_their_limits() {
+    fn enforces_digit_and_exponent_limits() {
         let digits = |count: usize| "7".repeat(count);
         assert!(Decimal::parse(&digits(DIGITS_MAX)).is_ok());
         assert_eq!(Decimal::parse(&digits(DIGITS_MAX + 1)), Err(Error::limit("digits", DIGITS_MAX)));

@@ -1,10 +1,10 @@
-//! Numbers without error: decimals as they are written, rationals as they are computed with.
+//! Exact numbers: decimals for parsing and formatting, and rationals for arithmetic.
 //!
-//! Nothing rounds unless it is asked to, and then half to even. Every number has a bounded size.
+//! Rounding only happens on request and is always half to even. Every number has a bounded size.
 mod binary;
-pub(crate) mod curves;
 mod decimal;
 mod rational;
+pub(crate) mod transcendental;
 
 pub(crate) use binary::to_float64;
 pub use binary::{float16, float32, float64};
@@ -15,7 +15,7 @@ use crate::error::Error;
 use num_bigint::BigInt;
 use std::sync::LazyLock;
 
-/// Powers of five up to what the smallest binary64 number, 2^-1074, needs.
+/// The powers of five up to 5^1100. Converting the smallest binary64 value, 2^-1074, needs 5^1074.
 static POWERS_OF_FIVE: LazyLock<Vec<BigInt>> = LazyLock::new(|| {
     let mut power = BigInt::from(1);
     let mut powers = Vec::with_capacity(1_101);
@@ -26,7 +26,7 @@ static POWERS_OF_FIVE: LazyLock<Vec<BigInt>> = LazyLock::new(|| {
     powers
 });
 
-/// Every 64th power of five, up to the largest exponent that a number may have.
+/// Every 64th power of five, up to the maximum decimal exponent.
 static FAR_POWERS_OF_FIVE: LazyLock<Vec<BigInt>> = LazyLock::new(|| {
     let step = BigInt::from(5).pow(64);
     let mut power = BigInt::from(1);
@@ -38,23 +38,23 @@ static FAR_POWERS_OF_FIVE: LazyLock<Vec<BigInt>> = LazyLock::new(|| {
     powers
 });
 
-/// `number / 2^power`, which is `number * 5^power * 10^-power`. None beyond a power of 1,100.
+/// Returns `number / 2^power`, computed as `number * 5^power * 10^-power`, or `None` if `power` exceeds 1,100.
 pub(crate) fn divided_by_power_of_two(number: BigInt, power: u32) -> Option<Result<Decimal, Error>> {
     let five = POWERS_OF_FIVE.get(usize::try_from(power).ok()?)?;
     let exponent = i32::try_from(power).ok()?.saturating_neg();
     Some(Decimal::new(number * five, exponent))
 }
 
-fn of(table: &'static [BigInt], position: u32) -> Option<&'static BigInt> {
+fn lookup(table: &'static [BigInt], position: u32) -> Option<&'static BigInt> {
     usize::try_from(position).ok().and_then(|position| table.get(position))
 }
 
-/// 10 to the power of `exponent`.
+/// Returns 10 to the power of `exponent`.
 pub(crate) fn power_of_ten(exponent: u32) -> BigInt {
-    if let Some(five) = of(&POWERS_OF_FIVE, exponent) {
+    if let Some(five) = lookup(&POWERS_OF_FIVE, exponent) {
         return five << exponent;
     }
-    match (of(&FAR_POWERS_OF_FIVE, exponent / 64), of(&POWERS_OF_FIVE, exponent % 64)) {
+    match (lookup(&FAR_POWERS_OF_FIVE, exponent / 64), lookup(&POWERS_OF_FIVE, exponent % 64)) {
         (Some(far), Some(near)) => (far * near) << exponent,
         _ => BigInt::from(10).pow(exponent),
     }
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn powers_of_ten_are_the_same_from_tables_and_beyond() {
+    fn power_of_ten_is_correct_inside_and_outside_tables() {
         for exponent in [0, 1, 63, 64, 1_100, 1_101, 1_151, 1_152, 4_096, 4_159, 4_160, 5_000] {
             assert_eq!(power_of_ten(exponent), BigInt::from(10).pow(exponent), "{exponent}");
         }

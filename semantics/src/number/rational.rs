@@ -1,4 +1,5 @@
-//! Fractions. Not reduced after each operation: a greatest common divisor costs more than all that follows.
+//! Exact fractions. They are not reduced after each operation, because the GCD would cost more than the rest of the
+//! computation.
 use super::{Decimal, power_of_ten};
 use crate::{error::Error, limits::RATIONAL_BITS_MAX};
 use num_bigint::{BigInt, Sign};
@@ -6,16 +7,16 @@ use num_integer::Integer;
 use num_traits::{One, Signed, Zero};
 use std::cmp::Ordering;
 
-/// What happens to digits that do not fit.
+/// The rounding mode of a conversion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rounding {
-    /// They are an error.
+    /// Fail instead of rounding.
     Exact,
-    /// To the nearest, and from the middle to the even neighbour.
+    /// Round to the nearest value, with ties going to the even one.
     HalfEven,
 }
 
-/// Bits of the largest count of fives that a number of [`RATIONAL_BITS_MAX`] bits can be a product of.
+/// The number of bits needed to count the factors of five in a number of [`RATIONAL_BITS_MAX`] bits.
 const FIVES_BITS: u32 = 14;
 
 /// An exact fraction with a positive denominator.
@@ -26,36 +27,36 @@ pub struct Rational {
 }
 
 impl Rational {
-    /// The caller gives a positive denominator.
+    /// Creates a fraction. The denominator must be positive.
     pub(crate) fn from_parts(numerator: BigInt, denominator: BigInt) -> Self {
         debug_assert!(denominator.is_positive());
         Self { numerator, denominator }
     }
 
-    /// Numerator, of any sign.
+    /// Returns the numerator, which carries the sign.
     pub fn numerator(&self) -> &BigInt {
         &self.numerator
     }
 
-    /// Denominator, positive.
+    /// Returns the denominator, which is always positive.
     pub fn denominator(&self) -> &BigInt {
         &self.denominator
     }
 
-    /// Zero.
+    /// Returns zero.
     pub fn zero() -> Self {
         Self::from(BigInt::zero())
     }
 
-    /// One.
+    /// Returns one.
     pub fn one() -> Self {
         Self::from(BigInt::one())
     }
 
-    /// Reads a decimal, or two with `/` between them.
+    /// Parses a decimal, or a fraction of two decimals separated by `/`.
     ///
     /// # Errors
-    /// As [`Decimal::parse`]; a denominator of zero.
+    /// Returns an error if [`Decimal::parse`] fails or the denominator is zero.
     pub fn parse(text: &str) -> Result<Self, Error> {
         match text.split_once('/') {
             None => Ok(Decimal::parse(text)?.to_rational()),
@@ -66,24 +67,24 @@ impl Rational {
         }
     }
 
-    /// In lowest terms. Costly: for what is computed once.
+    /// Returns the fraction in lowest terms. This is expensive, so use it only for values that are computed once.
     #[must_use]
     pub fn reduced(&self) -> Self {
         let (short, long) = match self.numerator.bits() < self.denominator.bits() {
             true => (&self.numerator, &self.denominator),
             false => (&self.denominator, &self.numerator),
         };
-        // One division first: without it a short and a long number take a step for each bit of the long one.
+        // Take the remainder first. Otherwise the binary GCD needs one step per bit of the longer number.
         let divisor = if short.is_zero() { long.clone() } else { short.gcd(&(long % short)) };
         Self { numerator: &self.numerator / &divisor, denominator: &self.denominator / &divisor }
     }
 
-    /// Sum.
+    /// Returns `self + other`.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] beyond [`RATIONAL_BITS_MAX`].
+    /// Returns [`Error::LimitExceeded`] if the result could exceed [`RATIONAL_BITS_MAX`].
     pub fn add(&self, other: &Self) -> Result<Self, Error> {
-        self.fits_with(other)?;
+        self.check_result_size(other)?;
         if self.denominator == other.denominator {
             return Ok(Self::from_parts(&self.numerator + &other.numerator, self.denominator.clone()));
         }
@@ -91,38 +92,39 @@ impl Rational {
         Ok(Self::from_parts(numerator, &self.denominator * &other.denominator))
     }
 
-    /// Difference.
+    /// Returns `self - other`.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] beyond [`RATIONAL_BITS_MAX`].
+    /// Returns [`Error::LimitExceeded`] if the result could exceed [`RATIONAL_BITS_MAX`].
     pub fn subtract(&self, other: &Self) -> Result<Self, Error> {
         self.add(&other.negated())
     }
 
-    /// The same with the other sign.
+    /// Returns `-self`.
     #[must_use]
     pub fn negated(&self) -> Self {
         Self { numerator: -&self.numerator, denominator: self.denominator.clone() }
     }
 
-    /// Product.
+    /// Returns `self * other`.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] beyond [`RATIONAL_BITS_MAX`].
+    /// Returns [`Error::LimitExceeded`] if the result could exceed [`RATIONAL_BITS_MAX`].
     pub fn multiply(&self, other: &Self) -> Result<Self, Error> {
-        self.fits_with(other)?;
+        self.check_result_size(other)?;
         Ok(Self::from_parts(&self.numerator * &other.numerator, &self.denominator * &other.denominator))
     }
 
-    /// Quotient.
+    /// Returns `self / other`.
     ///
     /// # Errors
-    /// [`Error::Inexact`] for a divisor of zero; [`Error::LimitExceeded`] beyond [`RATIONAL_BITS_MAX`].
+    /// Returns [`Error::Inexact`] if `other` is zero, and [`Error::LimitExceeded`] if the result could exceed
+    /// [`RATIONAL_BITS_MAX`].
     pub fn divide(&self, other: &Self) -> Result<Self, Error> {
         self.multiply(&other.inverse().ok_or(Error::Inexact)?)
     }
 
-    /// One divided by this.
+    /// Returns the reciprocal, or `None` for zero.
     pub fn inverse(&self) -> Option<Self> {
         match self.numerator.cmp(&BigInt::zero()) {
             Ordering::Equal => None,
@@ -131,10 +133,10 @@ impl Rational {
         }
     }
 
-    /// The integer `n` with `n * 10^exponent` equal to this, or nearest to it.
+    /// Returns the integer `n` for which `n * 10^exponent` is equal or nearest to this number.
     ///
     /// # Errors
-    /// [`Error::Inexact`] if there is none and rounding is not allowed.
+    /// Returns [`Error::Inexact`] if rounding is needed and `rounding` is [`Rounding::Exact`].
     pub fn to_scaled(&self, exponent: i32, rounding: Rounding) -> Result<BigInt, Error> {
         let power = power_of_ten(exponent.unsigned_abs().min(RATIONAL_BITS_MAX.try_into().unwrap_or(u32::MAX)));
         let (numerator, denominator) = if exponent < 0 {
@@ -157,23 +159,24 @@ impl Rational {
         Ok(if up { quotient + 1u32 } else { quotient })
     }
 
-    /// The largest integer that is not larger.
+    /// Rounds toward negative infinity.
     pub fn floor(&self) -> BigInt {
         self.numerator.div_floor(&self.denominator)
     }
 
-    /// The decimal that this is, if it has finitely many digits.
+    /// Converts the number to an exact decimal.
     ///
     /// # Errors
-    /// [`Error::Inexact`] if not; [`Error::LimitExceeded`] if it has too many.
+    /// Returns [`Error::Inexact`] if the decimal expansion is infinite, and [`Error::LimitExceeded`] if it has too many
+    /// digits.
     pub fn to_decimal(&self) -> Result<Decimal, Error> {
         let reduced = self.reduced();
         let twos = reduced.denominator.trailing_zeros().unwrap_or(0);
         let mut rest = &reduced.denominator >> twos;
         let mut fives = 0u64;
-        // Halves, quarters and so on of the count: a few divisions, however large it is.
+        // Count the factors of five bit by bit, which takes only a few divisions.
         for count in (0..FIVES_BITS).rev().map(|bit| 1u32.wrapping_shl(bit)) {
-            // A power of five has more than two bits for each factor.
+            // Each factor of five takes more than two bits.
             if rest.bits() <= u64::from(count).saturating_mul(2) {
                 continue;
             }
@@ -190,22 +193,22 @@ impl Rational {
         Decimal::new(reduced.to_scaled(digits.saturating_neg(), Rounding::Exact)?, digits.saturating_neg())
     }
 
-    /// Whether this is zero.
+    /// Returns whether the number is zero.
     pub fn is_zero(&self) -> bool {
         self.numerator.is_zero()
     }
 
-    /// Whether this is below zero.
+    /// Returns whether the number is negative.
     pub fn is_negative(&self) -> bool {
         self.numerator.is_negative()
     }
 
-    /// Bits of the larger part.
+    /// Returns the size of the numerator or the denominator in bits, whichever is larger.
     pub fn bits(&self) -> u64 {
         self.numerator.bits().max(self.denominator.bits())
     }
 
-    fn fits_with(&self, other: &Self) -> Result<(), Error> {
+    fn check_result_size(&self, other: &Self) -> Result<(), Error> {
         if self.bits().saturating_add(other.bits()) > RATIONAL_BITS_MAX {
             return Err(Error::LimitExceeded { what: "bits of a number", limit: RATIONAL_BITS_MAX });
         }
@@ -241,9 +244,9 @@ impl PartialOrd for Rational {
 
 impl Ord for Rational {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Within one of its power of two; numbers further apart need no products.
+        // Estimate log2 of each number to within one. If the estimates differ enough, no multiplication is needed.
         let power = |number: &Self| {
-            let bits = |of: &BigInt| i64::try_from(of.bits()).unwrap_or(i64::MAX);
+            let bits = |part: &BigInt| i64::try_from(part.bits()).unwrap_or(i64::MAX);
             bits(&number.numerator).saturating_sub(bits(&number.denominator))
         };
         let sign = self.numerator.sign();
@@ -277,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn finite_fractions_are_decimals_and_others_are_not() {
+    fn converts_only_finite_expansions_to_decimal() {
         assert_eq!(Rational::parse("7/80").unwrap().to_decimal().unwrap().to_string(), "0.0875");
         assert_eq!(Rational::parse("7/3").unwrap().to_decimal(), Err(Error::Inexact));
         for exponent in [1u32, 2, 3, 127, 128, 4_095, 4_096] {

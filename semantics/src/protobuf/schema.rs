@@ -1,14 +1,14 @@
-//! Schemas: as much of the language of `.proto` files as says what messages hold.
+//! Parses the subset of `.proto` syntax that describes message contents.
 use crate::{
     json::quoted,
     limits::{DEPTH_MAX, PROTOBUF_FIELDS_MAX, PROTOBUF_NAME_BYTES_MAX},
 };
 use std::collections::BTreeMap;
 
-/// Messages and enums of a file.
+/// The messages and enums of a `.proto` file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Schema {
-    /// Position of the message that payloads are.
+    /// The index of the message type of payloads.
     pub(super) root: usize,
     pub(super) messages: Vec<Message>,
     pub(super) enums: Vec<BTreeMap<i32, String>>,
@@ -22,22 +22,22 @@ pub(super) struct Message {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Field {
     pub(super) name: String,
-    pub(super) kind: Kind,
+    pub(super) kind: ProtoType,
     pub(super) label: Label,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Label {
-    /// Has its default if it is not there.
+    /// The field takes its default value if it is missing.
     Implicit,
     Optional,
     Repeated,
-    /// Pairs of a key of this kind and a value.
-    Map(Kind),
+    /// A map with keys of the given type.
+    Map(ProtoType),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ProtoType {
     Int32,
     Int64,
     Uint32,
@@ -53,40 +53,46 @@ pub(super) enum Kind {
     Double,
     Text,
     Bytes,
-    /// Position among the enums.
+    /// An index into [`Schema::enums`].
     Enum(usize),
-    /// Position among the messages.
+    /// An index into [`Schema::messages`].
     Message(usize),
 }
 
-const SCALARS: [(&str, Kind); 15] = [
-    ("int32", Kind::Int32),
-    ("int64", Kind::Int64),
-    ("uint32", Kind::Uint32),
-    ("uint64", Kind::Uint64),
-    ("sint32", Kind::Sint32),
-    ("sint64", Kind::Sint64),
-    ("bool", Kind::Bool),
-    ("fixed32", Kind::Fixed32),
-    ("fixed64", Kind::Fixed64),
-    ("sfixed32", Kind::Sfixed32),
-    ("sfixed64", Kind::Sfixed64),
-    ("float", Kind::Float),
-    ("double", Kind::Double),
-    ("string", Kind::Text),
-    ("bytes", Kind::Bytes),
+const SCALARS: [(&str, ProtoType); 15] = [
+    ("int32", ProtoType::Int32),
+    ("int64", ProtoType::Int64),
+    ("uint32", ProtoType::Uint32),
+    ("uint64", ProtoType::Uint64),
+    ("sint32", ProtoType::Sint32),
+    ("sint64", ProtoType::Sint64),
+    ("bool", ProtoType::Bool),
+    ("fixed32", ProtoType::Fixed32),
+    ("fixed64", ProtoType::Fixed64),
+    ("sfixed32", ProtoType::Sfixed32),
+    ("sfixed64", ProtoType::Sfixed64),
+    ("float", ProtoType::Float),
+    ("double", ProtoType::Double),
+    ("string", ProtoType::Text),
+    ("bytes", ProtoType::Bytes),
 ];
 
 impl Schema {
-    /// Reads a schema; payloads are of the message named `root`, or else of the first one.
+    /// Parses a schema. Payloads are decoded as the message named `root`, or as the first message if `root` is `None`.
     ///
     /// # Errors
-    /// What is wrong, with the word where it shows.
+    /// Returns a message that describes the problem and names the offending token.
     pub(crate) fn parse(text: &str, root: Option<&str>) -> Result<Self, String> {
-        let mut parser =
-            Parser { words: words(text), at: 0, package: "", messages: Vec::new(), enums: Vec::new(), fields: 0 };
-        while let Some(word) = parser.next() {
-            match word {
+        let mut parser = SchemaParser {
+            tokens: tokens(text),
+            at: 0,
+            package: "",
+            messages: Vec::new(),
+            enums: Vec::new(),
+            fields: 0,
+        };
+        while let Some(token) = parser.next() {
+            match token {
                 "message" => parser.message("", 0)?,
                 "enum" => parser.enumeration("")?,
                 "package" => {
@@ -94,83 +100,83 @@ impl Schema {
                     parser.skip_statement();
                 }
                 "syntax" | "import" | "option" | "edition" => parser.skip_statement(),
-                // What a server answers, and options of its authors.
+                // Services and extensions do not affect decoding.
                 "service" | "extend" => parser.skip_block(),
                 ";" => {}
-                other => return Err(format!("{}: a message or an enum must stand here", quoted(other))),
+                other => return Err(format!("{}: expected a message or an enum", quoted(other))),
             }
         }
-        parser.add_known();
+        parser.add_well_known_types();
         parser.resolve(root)
     }
 }
 
 impl Schema {
-    /// Names of the fields that a payload has.
+    /// Returns the field names of the root message.
     pub(crate) fn names(&self) -> Vec<String> {
         let root = self.messages.get(self.root);
         root.map(|message| message.fields.values().map(|field| field.name.clone()).collect()).unwrap_or_default()
     }
 }
 
-/// A name within its limit.
+/// Checks a name against the length limit.
 fn bounded(name: &str) -> Result<&str, String> {
     if name.len() > PROTOBUF_NAME_BYTES_MAX {
-        return Err(format!("a name has at most {PROTOBUF_NAME_BYTES_MAX} bytes"));
+        return Err(format!("name is longer than {PROTOBUF_NAME_BYTES_MAX} bytes"));
     }
     Ok(name)
 }
 
-/// A field whose type is still a name.
-struct Raw<'a> {
+/// A field whose type name has not been resolved.
+struct UnresolvedField<'a> {
     number: u32,
     name: &'a str,
     kind: &'a str,
     label: Label,
 }
 
-/// Messages that schemas import, of two fields each: whole seconds, and the rest of them.
-const KNOWN: [&str; 2] = ["google.protobuf.Timestamp", "google.protobuf.Duration"];
+/// The supported well-known types. Both have a `seconds` field and a `nanos` field.
+const WELL_KNOWN_TYPES: [&str; 2] = ["google.protobuf.Timestamp", "google.protobuf.Duration"];
 
-struct Parser<'a> {
-    words: Vec<&'a str>,
+struct SchemaParser<'a> {
+    tokens: Vec<&'a str>,
     at: usize,
-    /// Before the names of all types, where they are written in full.
+    /// The package name, which prefixes fully qualified type names.
     package: &'a str,
-    /// By their full names, dots between.
-    messages: Vec<(String, Vec<Raw<'a>>)>,
+    /// The messages, by their dotted names.
+    messages: Vec<(String, Vec<UnresolvedField<'a>>)>,
     enums: Vec<(String, BTreeMap<i32, String>)>,
     fields: usize,
 }
 
-impl<'a> Parser<'a> {
+impl<'a> SchemaParser<'a> {
     fn next(&mut self) -> Option<&'a str> {
-        let word = self.words.get(self.at).copied();
+        let token = self.tokens.get(self.at).copied();
         self.at = self.at.saturating_add(1);
-        word
+        token
     }
 
-    fn expect(&mut self, word: &str) -> Result<(), String> {
+    fn expect(&mut self, token: &str) -> Result<(), String> {
         match self.next() {
-            Some(found) if found == word => Ok(()),
-            found => Err(format!("{}: {} must stand here", quoted(found.unwrap_or("the end")), quoted(word))),
+            Some(found) if found == token => Ok(()),
+            found => Err(format!("{}: expected {}", quoted(found.unwrap_or("the end")), quoted(token))),
         }
     }
 
     fn name(&mut self) -> Result<&'a str, String> {
         let name = self.next().unwrap_or_default();
         let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || matches!(c, '_' | '.'));
-        if is_name { bounded(name) } else { Err(format!("{}: a name must stand here", quoted(name))) }
+        if is_name { bounded(name) } else { Err(format!("{}: expected a name", quoted(name))) }
     }
 
     fn skip_statement(&mut self) {
-        while self.next().is_some_and(|word| word != ";") {}
+        while self.next().is_some_and(|token| token != ";") {}
     }
 
     fn skip_block(&mut self) {
         let mut depth = 0usize;
-        while let Some(word) = self.next() {
-            match word {
+        while let Some(token) = self.next() {
+            match token {
                 "{" => depth = depth.saturating_add(1),
                 "}" if depth <= 1 => return,
                 "}" => depth = depth.saturating_sub(1),
@@ -179,36 +185,36 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Adds what the schema names and does not have.
-    fn add_known(&mut self) {
+    /// Adds the well-known types that the schema refers to.
+    fn add_well_known_types(&mut self) {
         let is_named = |known: &&str| {
             let mut kinds = self.messages.iter().flat_map(|(_, fields)| fields).map(|field| field.kind);
             kinds.any(|kind| kind.trim_start_matches('.') == *known)
         };
-        let field = |number, name, kind| Raw { number, name, kind, label: Label::Implicit };
-        for known in KNOWN.into_iter().filter(is_named).collect::<Vec<_>>() {
+        let field = |number, name, kind| UnresolvedField { number, name, kind, label: Label::Implicit };
+        for known in WELL_KNOWN_TYPES.into_iter().filter(is_named).collect::<Vec<_>>() {
             let fields = vec![field(1, "seconds", "int64"), field(2, "nanos", "int32")];
             self.messages.push((known.to_owned(), fields));
         }
     }
 
-    /// The name of a type without the package that it is in.
+    /// Strips the package prefix from a type name.
     fn in_package<'n>(&self, name: &'n str) -> &'n str {
         let name = name.trim_start_matches('.');
         let inside = name.strip_prefix(self.package).and_then(|rest| rest.strip_prefix('.'));
         inside.filter(|_| !self.package.is_empty()).unwrap_or(name)
     }
 
-    /// `[deprecated = true]`
+    /// Skips field options such as `[deprecated = true]`.
     fn skip_options(&mut self) {
-        if self.words.get(self.at) == Some(&"[") {
-            while self.next().is_some_and(|word| word != "]") {}
+        if self.tokens.get(self.at) == Some(&"[") {
+            while self.next().is_some_and(|token| token != "]") {}
         }
     }
 
     fn message(&mut self, outer: &str, depth: usize) -> Result<(), String> {
         if depth >= DEPTH_MAX {
-            return Err(format!("messages nest at most {DEPTH_MAX} times"));
+            return Err(format!("messages may be nested at most {DEPTH_MAX} levels deep"));
         }
         let name = format!("{outer}{}", self.name()?);
         let inner = format!("{name}.");
@@ -217,8 +223,8 @@ impl<'a> Parser<'a> {
         self.expect("{")?;
         let mut in_oneof = false;
         loop {
-            let word = self.next().ok_or("a message is not closed")?;
-            match word {
+            let token = self.next().ok_or("unterminated message")?;
+            match token {
                 "}" if in_oneof => in_oneof = false,
                 "}" => return Ok(()),
                 ";" => {}
@@ -235,7 +241,7 @@ impl<'a> Parser<'a> {
                     let field = self.field(in_oneof)?;
                     self.fields = self.fields.saturating_add(1);
                     if self.fields > PROTOBUF_FIELDS_MAX {
-                        return Err(format!("a schema has at most {PROTOBUF_FIELDS_MAX} fields"));
+                        return Err(format!("schema has more than {PROTOBUF_FIELDS_MAX} fields"));
                     }
                     if let Some((_, fields)) = self.messages.get_mut(position) {
                         fields.push(field);
@@ -245,7 +251,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn field(&mut self, in_oneof: bool) -> Result<Raw<'a>, String> {
+    fn field(&mut self, in_oneof: bool) -> Result<UnresolvedField<'a>, String> {
         let first = self.name()?;
         let (label, kind) = match first {
             "repeated" => (Label::Repeated, self.name()?),
@@ -256,7 +262,7 @@ impl<'a> Parser<'a> {
                 let known =
                     SCALARS.iter().find(|(known, _)| *known == key && !["float", "double", "bytes"].contains(known));
                 let (_, key) =
-                    known.ok_or_else(|| format!("{}: keys of maps are string, bool or integers", quoted(key)))?;
+                    known.ok_or_else(|| format!("{}: map keys must be strings, booleans or integers", quoted(key)))?;
                 self.expect(",")?;
                 let value = self.name()?;
                 self.expect(">")?;
@@ -269,10 +275,10 @@ impl<'a> Parser<'a> {
         self.expect("=")?;
         let number = self.next().unwrap_or_default();
         let number = number.parse().ok().filter(|number| (1..1 << 29).contains(number));
-        let number = number.ok_or_else(|| format!("{name}: a field has a number from 1"))?;
+        let number = number.ok_or_else(|| format!("{name}: invalid field number"))?;
         self.skip_options();
         self.expect(";")?;
-        Ok(Raw { number, name, kind, label })
+        Ok(UnresolvedField { number, name, kind, label })
     }
 
     fn enumeration(&mut self, outer: &str) -> Result<(), String> {
@@ -280,7 +286,7 @@ impl<'a> Parser<'a> {
         let mut values = BTreeMap::new();
         self.expect("{")?;
         loop {
-            match self.next().ok_or("an enum is not closed")? {
+            match self.next().ok_or("unterminated enum")? {
                 "}" => break,
                 ";" => {}
                 "option" | "reserved" => self.skip_statement(),
@@ -288,7 +294,7 @@ impl<'a> Parser<'a> {
                     let value = bounded(value)?;
                     self.expect("=")?;
                     let number = self.next().unwrap_or_default();
-                    let number = number.parse().map_err(|_| format!("{value}: a value of an enum has a number"))?;
+                    let number = number.parse().map_err(|_| format!("{value}: enum value must be an integer"))?;
                     values.entry(number).or_insert_with(|| value.to_owned());
                     self.skip_options();
                     self.expect(";")?;
@@ -300,22 +306,26 @@ impl<'a> Parser<'a> {
     }
 
     fn resolve(self, root: Option<&str>) -> Result<Schema, String> {
-        let is_named = |(name, _): &(String, Vec<Raw<'_>>)| root.is_none_or(|root| self.in_package(root) == name);
+        let is_named =
+            |(name, _): &(String, Vec<UnresolvedField<'_>>)| root.is_none_or(|root| self.in_package(root) == name);
         let position = self.messages.iter().position(is_named);
-        let position = position.ok_or_else(|| format!("there is no message {}", root.unwrap_or("at all")))?;
+        let position = position.ok_or_else(|| match root {
+            Some(root) => format!("unknown message {root}"),
+            None => "schema has no message definitions".to_owned(),
+        })?;
         let mut messages = Vec::with_capacity(self.messages.len());
         for (scope, raw) in &self.messages {
             let mut message = Message::default();
             for field in raw {
                 let kind = self.kind(scope, field.kind);
-                let kind = kind.ok_or_else(|| format!("{}: there is no type {}", field.name, field.kind))?;
+                let kind = kind.ok_or_else(|| format!("{}: unknown type {}", field.name, field.kind))?;
                 let label = match (kind, field.label) {
-                    (Kind::Message(_), Label::Implicit) => Label::Optional,
+                    (ProtoType::Message(_), Label::Implicit) => Label::Optional,
                     (_, label) => label,
                 };
                 let known = Field { name: field.name.to_owned(), kind, label };
                 if message.fields.insert(field.number, known).is_some() {
-                    return Err(format!("{}: its number stands twice", field.name));
+                    return Err(format!("{}: duplicate field number", field.name));
                 }
             }
             messages.push(message);
@@ -323,8 +333,8 @@ impl<'a> Parser<'a> {
         Ok(Schema { root: position, messages, enums: self.enums.into_iter().map(|(_, values)| values).collect() })
     }
 
-    /// A type by its name, seen from inside a message: the innermost one counts.
-    fn kind(&self, scope: &str, name: &str) -> Option<Kind> {
+    /// Resolves a type name from within `scope`, searching from the innermost scope outward.
+    fn kind(&self, scope: &str, name: &str) -> Option<ProtoType> {
         if let Some((_, kind)) = SCALARS.iter().find(|(known, _)| *known == name) {
             return Some(*kind);
         }
@@ -333,10 +343,10 @@ impl<'a> Parser<'a> {
         while let Some(outer) = scope {
             let full = if outer.is_empty() { name.to_owned() } else { format!("{outer}.{name}") };
             if let Some(position) = self.messages.iter().position(|(known, _)| *known == full) {
-                return Some(Kind::Message(position));
+                return Some(ProtoType::Message(position));
             }
             if let Some(position) = self.enums.iter().position(|(known, _)| *known == full) {
-                return Some(Kind::Enum(position));
+                return Some(ProtoType::Enum(position));
             }
             scope = match outer.rsplit_once('.') {
                 Some((outer, _)) => Some(outer),
@@ -348,9 +358,9 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Names, numbers and single signs; comments and white space are left out.
-fn words(text: &str) -> Vec<&str> {
-    let mut words = Vec::new();
+/// Splits a schema into names, numbers, strings and punctuation, dropping comments and whitespace.
+fn tokens(text: &str) -> Vec<&str> {
+    let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
         let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-' | '+');
@@ -365,11 +375,11 @@ fn words(text: &str) -> Vec<&str> {
         } else {
             Some(first.len_utf8())
         };
-        let (word, after) = rest.split_at_checked(end.unwrap_or(rest.len())).unwrap_or((rest, ""));
-        if !word.starts_with("//") && !word.starts_with("/*") {
-            words.push(word);
+        let (token, after) = rest.split_at_checked(end.unwrap_or(rest.len())).unwrap_or((rest, ""));
+        if !token.starts_with("//") && !token.starts_with("/*") {
+            tokens.push(token);
         }
         rest = after.trim_start();
     }
-    words
+    tokens
 }

@@ -1,4 +1,4 @@
-//! Records and the rules of base fields.
+//! Validates SenML records and applies their base fields.
 use crate::{
     base64,
     error::Error,
@@ -11,47 +11,48 @@ use std::collections::BTreeMap;
 /// A resolved record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Base name and name together.
+    /// The base name followed by the record's name.
     pub name: String,
-    /// In SenML's own vocabulary.
+    /// The unit, as a SenML unit symbol.
     pub unit: Option<String>,
-    /// Unix milliseconds, rounded half to even.
+    /// The time in Unix milliseconds, rounded half to even.
     pub time_ms: u64,
-    /// Unix seconds, exactly.
+    /// The exact time in Unix seconds.
     pub time: Decimal,
-    /// The value, if the record has one besides a sum.
+    /// The value. It is `None` if the record has only a sum.
     pub value: Option<Measurement>,
-    /// The integrated value.
+    /// The sum of the value over time.
     pub sum: Option<Decimal>,
-    /// Seconds until the next reading is due.
+    /// The maximum time until the next update, in seconds.
     pub update_time: Option<Decimal>,
-    /// Fields that RFC 8428 does not define.
+    /// The fields that RFC 8428 does not define.
     pub other: BTreeMap<String, Value>,
 }
 
-/// What a record says.
+/// The value of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Measurement {
-    /// `v`
+    /// A number (`v`).
     Number(Decimal),
-    /// `vs`, and `vlo` of LwM2M
+    /// A string (`vs`) or an LwM2M object link (`vlo`).
     Text(String),
-    /// `vb`
+    /// A boolean (`vb`).
     Bool(bool),
-    /// `vd`
+    /// Binary data (`vd`).
     Data(Vec<u8>),
 }
 
-/// Times below this are relative to now: RFC 8428, section 4.5.3.
+/// The threshold below which a time is relative to now (RFC 8428, section 4.5.3).
 const RELATIVE_BELOW: i64 = 1 << 28;
-/// Digits and exponent of a time, in bits: binary64 has at most 52 binary places and 34 bits before them, which are 120 bits and 52 decimal places.
+/// The maximum [`Decimal::bits`] of a time. A binary64 time with 34 integer bits and up to 52 fractional bits needs
+/// about 120 bits and 52 decimal places.
 const TIME_BITS_MAX: u64 = 512;
-/// The version of RFC 8428.
+/// The SenML version that RFC 8428 defines.
 const VERSION: i64 = 10;
-/// The same with the units of RFC 8798 (RFC 9100, section 4).
+/// The version that also allows the secondary units of RFC 8798 (RFC 9100, section 4).
 pub(crate) const VERSION_WITH_MORE_UNITS: i64 = 26;
 
-/// Names of fields by their labels in CBOR: RFC 8428, table 4.
+/// The CBOR label and JSON name of each field (RFC 8428, table 4).
 const LABELS: [(&str, &str); 16] = [
     ("-1", "bver"),
     ("-2", "bn"),
@@ -68,13 +69,13 @@ const LABELS: [(&str, &str); 16] = [
     ("6", "t"),
     ("7", "ut"),
     ("8", "vd"),
-    // Of LwM2M: it has no number.
+    // The LwM2M object link has no integer label.
     ("vlo", "vlo"),
 ];
 
-/// Base fields as they stand.
+/// The base fields that are currently in effect.
 #[derive(Default)]
-struct Base {
+struct BaseFields {
     name: String,
     time: Option<Decimal>,
     unit: Option<String>,
@@ -83,60 +84,60 @@ struct Base {
     version: Option<i64>,
 }
 
-/// Resolves a pack that was read from JSON or CBOR. `meter` hears of each sum before it is made.
+/// Resolves a pack that was parsed from JSON or CBOR. `meter` is charged before each record and each addition.
 ///
 /// # Errors
-/// [`Error::OutOfWork`];
-/// [`Error::MalformedPayload`] with the position of the record in the pack: fields of wrong kinds, names outside the RFC's
-/// characters, more than one value, unknown versions or different ones, a field that must be understood and is not.
+/// Returns an error if the meter is exhausted. Returns [`Error::MalformedPayload`], with the index of the record as its
+/// offset, if a field has the wrong type, a name is invalid, a record has several values, the version is unknown or
+/// changes, or a must-understand field is unknown.
 pub fn resolve(pack: &Value, now_ms: u64, meter: &mut dyn Meter) -> Result<Vec<Record>, Error> {
-    let mut base = Base::default();
+    let mut base = BaseFields::default();
     let mut resolved = Vec::new();
     if let Some(elements) = pack.get("e").and_then(Value::as_array) {
-        return before_the_rfc(pack, elements, &mut base, now_ms, meter);
+        return resolve_legacy(pack, elements, &mut base, now_ms, meter);
     }
-    let records = pack.as_array().ok_or(Error::payload(0, "a pack is an array"))?;
+    let records = pack.as_array().ok_or(Error::payload(0, "pack must be an array"))?;
     for (position, record) in records.iter().enumerate() {
-        let fields = record.as_object().ok_or(Error::payload(position, "a record is an object"))?;
-        resolved.extend(one(fields, &mut base, now_ms, meter).map_err(|reason| reason.at(position))?);
+        let fields = record.as_object().ok_or(Error::payload(position, "record must be an object"))?;
+        resolved.extend(resolve_record(fields, &mut base, now_ms, meter).map_err(|reason| reason.at(position))?);
     }
     Ok(resolved)
 }
 
-/// The form of LwM2M 1.0 (Core, section 6.4.4) and of drafts of the RFC: an object with base fields for its records `e`, whose values
-/// have other names.
-fn before_the_rfc(
+/// Resolves the legacy format of LwM2M 1.0 (Core, section 6.4.4) and of SenML drafts. It is an object with base fields
+/// and a record array `e`, and it uses different names for values.
+fn resolve_legacy(
     pack: &Value,
     elements: &[Value],
-    base: &mut Base,
+    base: &mut BaseFields,
     now_ms: u64,
     meter: &mut dyn Meter,
 ) -> Result<Vec<Record>, Error> {
     let known = [("bn", "bn"), ("bt", "bt"), ("bu", "bu")];
     let fields = known.iter().filter_map(|(name, new)| pack.get(name).map(|value| (*new, value))).collect();
-    take_base(&fields, base).map_err(|reason| reason.at(0))?;
+    update_base(&fields, base).map_err(|reason| reason.at(0))?;
     let mut resolved = Vec::new();
     for (position, element) in elements.iter().enumerate() {
-        let fields = element.as_object().ok_or(Error::payload(position, "a record is an object"))?;
+        let fields = element.as_object().ok_or(Error::payload(position, "record must be an object"))?;
         let renamed = fields.iter().map(|(name, value)| {
-            let known = VALUES_BEFORE.iter().find(|(before, _)| before == name);
+            let known = LEGACY_VALUE_NAMES.iter().find(|(before, _)| before == name);
             (known.map_or(name.clone(), |(_, name)| (*name).to_owned()), value.clone())
         });
-        resolved.extend(one(&renamed.collect(), base, now_ms, meter).map_err(|reason| reason.at(position))?);
+        resolved.extend(resolve_record(&renamed.collect(), base, now_ms, meter).map_err(|reason| reason.at(position))?);
     }
     Ok(resolved)
 }
 
-/// Names of values before RFC 8428, and since.
-const VALUES_BEFORE: [(&str, &str); 3] = [("sv", "vs"), ("bv", "vb"), ("ov", "vlo")];
+/// The legacy value field names and their RFC 8428 equivalents.
+const LEGACY_VALUE_NAMES: [(&str, &str); 3] = [("sv", "vs"), ("bv", "vb"), ("ov", "vlo")];
 
-/// Why a record is refused, before its position is known.
-enum Refused {
+/// An error in a record whose index has not been attached yet.
+enum RecordError {
     Reason(&'static str),
     Error(Error),
 }
 
-impl Refused {
+impl RecordError {
     fn at(self, position: usize) -> Error {
         match self {
             Self::Reason(reason) => Error::payload(position, reason),
@@ -145,18 +146,18 @@ impl Refused {
     }
 }
 
-impl From<Error> for Refused {
+impl From<Error> for RecordError {
     fn from(error: Error) -> Self {
         Self::Error(error)
     }
 }
 
-fn one(
+fn resolve_record(
     fields: &BTreeMap<String, Value>,
-    base: &mut Base,
+    base: &mut BaseFields,
     now_ms: u64,
     meter: &mut dyn Meter,
-) -> Result<Option<Record>, Refused> {
+) -> Result<Option<Record>, RecordError> {
     meter.spend(prices::STEP)?;
     let mut known = BTreeMap::new();
     let mut other = BTreeMap::new();
@@ -165,34 +166,34 @@ fn one(
         match label {
             Some(label) => {
                 if known.insert(label, value).is_some() {
-                    return Err(Refused::Reason("a field stands twice"));
+                    return Err(RecordError::Reason("duplicate field"));
                 }
             }
-            None if name.ends_with('_') => return Err(Refused::Reason("a field that must be understood is unknown")),
+            None if name.ends_with('_') => return Err(RecordError::Reason("unknown must-understand field")),
             None => {
                 other.insert(name.clone(), value.clone());
             }
         }
     }
-    take_base(&known, base)?;
+    update_base(&known, base)?;
     let value = measurement(&known, base, meter)?;
     let sum = match (number(&known, "s")?, &base.sum) {
         (None, None) => None,
-        // A base sum alone is a sum, where there is a record to carry it.
+        // A base sum gives a record a sum, unless the record has neither a name nor a value.
         (None, Some(_)) if value.is_none() && !known.contains_key("n") => None,
-        (sum, base) => Some(sum_of(sum, base.clone(), meter)?),
+        (sum, base) => Some(add_optional(sum, base.clone(), meter)?),
     };
     if value.is_none() && sum.is_none() {
         return match known.keys().all(|name| name.starts_with('b')) {
             true => Ok(None),
-            false => Err(Refused::Reason("a record has a value")),
+            false => Err(RecordError::Reason("record has no value")),
         };
     }
-    // Each record has a copy of the whole base name.
+    // Each record copies the whole base name.
     meter.spend(prices::SCAN_BYTE.saturating_mul(u64::try_from(base.name.len()).unwrap_or(u64::MAX)))?;
     let name = format!("{}{}", base.name, text(&known, "n")?.unwrap_or_default());
     check_name(&name)?;
-    let time = time(sum_of(number(&known, "t")?, base.time.clone(), meter)?, now_ms, meter)?;
+    let time = time(add_optional(number(&known, "t")?, base.time.clone(), meter)?, now_ms, meter)?;
     Ok(Some(Record {
         name,
         unit: text(&known, "u")?.map(str::to_owned).or_else(|| base.unit.clone()),
@@ -205,14 +206,14 @@ fn one(
     }))
 }
 
-fn take_base(known: &BTreeMap<&str, &Value>, base: &mut Base) -> Result<(), Refused> {
+fn update_base(known: &BTreeMap<&str, &Value>, base: &mut BaseFields) -> Result<(), RecordError> {
     if let Some(version) = number(known, "bver")? {
         let version = version.to_i32().map(i64::from);
         let is_known = |version: &i64| (1..=VERSION).contains(version) || *version == VERSION_WITH_MORE_UNITS;
         let version = version.filter(is_known);
-        let version = version.ok_or(Refused::Reason("versions from 1 to 10 are known, and 26"))?;
+        let version = version.ok_or(RecordError::Reason("unsupported version; expected 1 to 10 or 26"))?;
         if base.version.replace(version).is_some_and(|before| before != version) {
-            return Err(Refused::Reason("a pack has one version"));
+            return Err(RecordError::Reason("version changes within the pack"));
         }
     }
     if let Some(name) = text(known, "bn")? {
@@ -231,22 +232,22 @@ fn take_base(known: &BTreeMap<&str, &Value>, base: &mut Base) -> Result<(), Refu
 
 fn measurement(
     known: &BTreeMap<&str, &Value>,
-    base: &Base,
+    base: &BaseFields,
     meter: &mut dyn Meter,
-) -> Result<Option<Measurement>, Refused> {
+) -> Result<Option<Measurement>, RecordError> {
     let mut found = Vec::new();
     if let Some(value) = number(known, "v")? {
-        found.push(Measurement::Number(sum_of(Some(value), base.value.clone(), meter)?));
+        found.push(Measurement::Number(add_optional(Some(value), base.value.clone(), meter)?));
     }
     if let Some(value) = text(known, "vs")? {
         found.push(Measurement::Text(value.to_owned()));
     }
-    // A link to an object of LwM2M: `3303:0`.
+    // An LwM2M object link, such as `3303:0`.
     if let Some(value) = text(known, "vlo")? {
         found.push(Measurement::Text(value.to_owned()));
     }
     if let Some(value) = known.get("vb") {
-        found.push(Measurement::Bool(value.as_bool().ok_or(Refused::Reason("vb is true or false"))?));
+        found.push(Measurement::Bool(value.as_bool().ok_or(RecordError::Reason("vb must be true or false"))?));
     }
     if let Some(value) = known.get("vd") {
         let data = match value {
@@ -254,36 +255,38 @@ fn measurement(
             Value::Text(text) => base64::decode(text),
             _ => None,
         };
-        found.push(Measurement::Data(data.ok_or(Refused::Reason("vd is bytes, in JSON as base64url"))?));
+        found.push(Measurement::Data(
+            data.ok_or(RecordError::Reason("vd must be a byte string, or base64url in JSON"))?,
+        ));
     }
     if found.len() > 1 {
-        return Err(Refused::Reason("a record has one value"));
+        return Err(RecordError::Reason("record has more than one value"));
     }
     Ok(found.pop())
 }
 
-fn number(known: &BTreeMap<&str, &Value>, field: &str) -> Result<Option<Decimal>, Refused> {
+fn number(known: &BTreeMap<&str, &Value>, field: &str) -> Result<Option<Decimal>, RecordError> {
     match known.get(field) {
         None => Ok(None),
         Some(Value::Number(number)) => Ok(Some(number.clone())),
-        Some(_) => Err(Refused::Reason("a field that is a number holds something else")),
+        Some(_) => Err(RecordError::Reason("numeric field has the wrong type")),
     }
 }
 
-fn text<'a>(known: &BTreeMap<&str, &'a Value>, field: &str) -> Result<Option<&'a str>, Refused> {
+fn text<'a>(known: &BTreeMap<&str, &'a Value>, field: &str) -> Result<Option<&'a str>, RecordError> {
     match known.get(field) {
         None => Ok(None),
-        Some(value) => value.as_text().map(Some).ok_or(Refused::Reason("a field that is text holds something else")),
+        Some(value) => value.as_text().map(Some).ok_or(RecordError::Reason("string field has the wrong type")),
     }
 }
 
-fn sum_of(left: Option<Decimal>, right: Option<Decimal>, meter: &mut dyn Meter) -> Result<Decimal, Error> {
+fn add_optional(left: Option<Decimal>, right: Option<Decimal>, meter: &mut dyn Meter) -> Result<Decimal, Error> {
     match (left, right) {
         (Some(left), Some(right)) => {
             meter::number(meter, left.bits().max(right.bits()))?;
             left.add(&right)
         }
-        (Some(one), None) | (None, Some(one)) => Ok(one),
+        (Some(single), None) | (None, Some(single)) => Ok(single),
         (None, None) => Ok(Decimal::from(0)),
     }
 }
@@ -291,7 +294,7 @@ fn sum_of(left: Option<Decimal>, right: Option<Decimal>, meter: &mut dyn Meter) 
 fn time(time: Decimal, now_ms: u64, meter: &mut dyn Meter) -> Result<Decimal, Error> {
     meter::number(meter, time.bits())?;
     if time.bits() > TIME_BITS_MAX {
-        return Err(Error::payload(0, "a time of too many digits"));
+        return Err(Error::payload(0, "time has too many digits"));
     }
     if time >= Decimal::from(RELATIVE_BELOW) {
         return Ok(time);
@@ -299,55 +302,56 @@ fn time(time: Decimal, now_ms: u64, meter: &mut dyn Meter) -> Result<Decimal, Er
     Decimal::new(now_ms, -3)?.add(&time)
 }
 
-/// RFC 8428, section 4.5.1, and paths of LwM2M 1.1 (`/3303/0/5700`), which the RFC forbids and LwM2M prescribes.
-fn check_name(name: &str) -> Result<(), Refused> {
+/// Validates a name against RFC 8428, section 4.5.1. A leading slash is also allowed, because LwM2M 1.1 paths such as
+/// `/3303/0/5700` require it.
+fn check_name(name: &str) -> Result<(), RecordError> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-:./_".contains(&byte);
     let starts = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'/');
     if starts && name.bytes().all(allowed) {
         Ok(())
     } else {
-        Err(Refused::Reason("a name has characters that it must not"))
+        Err(RecordError::Reason("name is empty or contains invalid characters"))
     }
 }
 
-/// Unix seconds as milliseconds, rounded half to even.
+/// Converts Unix seconds to milliseconds, rounded half to even.
 pub(crate) fn milliseconds(seconds: &Decimal) -> Result<u64, Error> {
     let scaled = seconds.to_rational().to_scaled(-3, Rounding::HalfEven)?;
-    u64::try_from(scaled).map_err(|_| Error::payload(0, "a time before 1970 or after all calendars"))
+    u64::try_from(scaled).map_err(|_| Error::payload(0, "time is before 1970 or too far in the future"))
 }
 
-/// Seconds as a fraction in milliseconds.
+/// Converts rational Unix seconds to milliseconds, rounded half to even.
 pub(crate) fn to_milliseconds(value: &Rational) -> Result<u64, Error> {
     let scaled = value.to_scaled(-3, Rounding::HalfEven)?;
-    u64::try_from(scaled).map_err(|_| Error::payload(0, "a time before 1970 or after all calendars"))
+    u64::try_from(scaled).map_err(|_| Error::payload(0, "time is before 1970 or too far in the future"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        meter::Counter,
+        meter::WorkCounter,
         senml::{parse_cbor, parse_json},
     };
 
     const NOW: u64 = 1_500_000_000_000;
 
     fn read(text: &str) -> Vec<String> {
-        let records =
-            parse_json(text.as_bytes(), NOW, &mut Counter::default()).unwrap_or_else(|error| panic!("{text}: {error}"));
-        let shown = |record: &Record| {
+        let records = parse_json(text.as_bytes(), NOW, &mut WorkCounter::default())
+            .unwrap_or_else(|error| panic!("{text}: {error}"));
+        let describe = |record: &Record| {
             let unit = record.unit.as_deref().unwrap_or("-");
             format!("{} {unit} {} {:?}", record.name, record.time, record.value.as_ref().or(None))
         };
-        records.iter().map(shown).collect()
+        records.iter().map(describe).collect()
     }
 
     #[test]
-    fn base_fields_hold_until_they_change() {
+    fn base_fields_apply_until_overridden() {
         let records = parse_json(
             br#"[{"bn":"d:","bt":1320078429,"bu":"V","bv":100,"n":"a","v":1.5},{"n":"b","v":2,"u":"A","t":-0.5},{"bn":"e:","n":"c","vb":true}]"#,
             NOW,
-            &mut Counter::default(),
+            &mut WorkCounter::default(),
         )
         .unwrap();
         let names: Vec<_> = records.iter().map(|record| (record.name.as_str(), record.unit.as_deref())).collect();
@@ -362,7 +366,7 @@ mod tests {
         let records = parse_json(
             br#"[{"n":"a","v":1},{"n":"a","v":1,"t":-10},{"n":"a","v":1,"t":268435456}]"#,
             NOW,
-            &mut Counter::default(),
+            &mut WorkCounter::default(),
         )
         .unwrap();
         let times: Vec<_> = records.iter().map(|record| record.time_ms).collect();
@@ -370,9 +374,9 @@ mod tests {
     }
 
     #[test]
-    fn sums_cost_what_the_distance_of_their_exponents_does() {
+    fn addition_cost_grows_with_exponent_gap() {
         let work = |base: &str| {
-            let mut counter = Counter::default();
+            let mut counter = WorkCounter::default();
             let pack = format!(r#"[{{"bv":{base},"n":"a","v":1}}]"#);
             parse_json(pack.as_bytes(), NOW, &mut counter).unwrap();
             counter.work
@@ -383,31 +387,31 @@ mod tests {
     }
 
     #[test]
-    fn packs_with_the_units_of_later_rfcs_are_read() {
+    fn accepts_version_26_and_rejects_unknown_versions() {
         assert_eq!(read(r#"[{"bver":26,"n":"a","u":"kWh","v":1}]"#).len(), 1);
         for version in ["0", "11", "25", "27", "58", "1e4000"] {
             let pack = format!(r#"[{{"bver":{version},"n":"a","v":1}}]"#);
-            assert!(parse_json(pack.as_bytes(), NOW, &mut Counter::default()).is_err(), "{version}");
+            assert!(parse_json(pack.as_bytes(), NOW, &mut WorkCounter::default()).is_err(), "{version}");
         }
     }
 
     #[test]
-    fn a_record_with_base_fields_only_disappears() {
+    fn drops_records_with_only_base_fields() {
         assert_eq!(read(r#"[{"bn":"d:"},{"n":"a","vs":"x"}]"#).len(), 1);
         assert_eq!(read(r#"[]"#).len(), 0);
     }
 
     #[test]
-    fn cbor_labels_are_the_same_fields() {
+    fn decodes_cbor_labels() {
         let bytes = hex::decode("81a3216264 3a006161 02f93e00".replace(' ', "")).unwrap();
-        let records = parse_cbor(&bytes, NOW, &mut Counter::default()).unwrap();
+        let records = parse_cbor(&bytes, NOW, &mut WorkCounter::default()).unwrap();
         assert_eq!((records[0].name.as_str(), records[0].time_ms), ("d:a", NOW));
         assert_eq!(records[0].value, Some(Measurement::Number(Decimal::parse("1.5").unwrap())));
     }
 
-    /// LwM2M Core 1.1.1, section 7.4.4.
+    /// See LwM2M Core 1.1.1, section 7.4.4.
     #[test]
-    fn paths_and_links_of_lwm2m_are_read() {
+    fn accepts_lwm2m_paths_and_object_links() {
         let text = r#"[{"bn":"/3303/0/","n":"5700","v":22.5},{"bn":"/66/0/0/","n":"0","vlo":"3303:0"}]"#;
         let expected = [
             format!("/3303/0/5700 - {} Some(Number(Decimal {{ number: 225, exponent: -1 }}))", NOW / 1_000),
@@ -416,20 +420,20 @@ mod tests {
         assert_eq!(read(text), expected);
     }
 
-    /// LwM2M Core 1.0.2, section 6.4.4.
+    /// See LwM2M Core 1.0.2, section 6.4.4.
     #[test]
-    fn packs_of_lwm2m_before_the_rfc_are_read() {
+    fn accepts_legacy_lwm2m_packs() {
         let pack = r#"{"bn":"/3303/0/","bt":1600000000,"e":[{"n":"5700","v":21.5,"t":-10},{"n":"5701","sv":"Cel"},{"n":"5850","bv":true}]}"#;
-        let records = parse_json(pack.as_bytes(), NOW, &mut Counter::default()).unwrap();
+        let records = parse_json(pack.as_bytes(), NOW, &mut WorkCounter::default()).unwrap();
         let found: Vec<_> = records.iter().map(|record| (record.name.as_str(), record.time_ms)).collect();
         let at = 1_600_000_000_000;
         assert_eq!(found, [("/3303/0/5700", at - 10_000), ("/3303/0/5701", at), ("/3303/0/5850", at)]);
         assert_eq!(records[2].value, Some(Measurement::Bool(true)));
-        assert!(parse_json(br#"{"e":[1]}"#, NOW, &mut Counter::default()).is_err());
+        assert!(parse_json(br#"{"e":[1]}"#, NOW, &mut WorkCounter::default()).is_err());
     }
 
     #[test]
-    fn records_that_break_the_rfc_are_refused_by_position() {
+    fn invalid_record_errors_include_index() {
         for record in [
             r#"{"n":"a"}"#,
             r#"{"n":"a","v":1,"vs":"x"}"#,
@@ -443,7 +447,7 @@ mod tests {
             r#"[]"#,
         ] {
             let text = format!(r#"[{{"n":"ok","v":1}},{record}]"#);
-            let error = parse_json(text.as_bytes(), NOW, &mut Counter::default()).unwrap_err();
+            let error = parse_json(text.as_bytes(), NOW, &mut WorkCounter::default()).unwrap_err();
             assert!(matches!(error, Error::MalformedPayload { offset: 1, .. }), "{record}: {error}");
         }
     }

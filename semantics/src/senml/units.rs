@@ -1,17 +1,18 @@
-//! SenML's own unit names as UCUM units.
+//! Translates between SenML unit symbols and UCUM.
 
-/// The UCUM unit of a unit in SenML's registries (RFC 8428, section 12.1; RFC 8798), or of one that devices write besides. `None` for
-/// those that have none here: reactive power and energy, and levels with a reference, such as `dBm`.
-pub fn ucum_of(unit: &str) -> Option<&'static str> {
+/// Returns the UCUM unit for a registered SenML unit (RFC 8428, section 12.1; RFC 8798) or a common unregistered one.
+/// Returns `None` for reactive power and energy, and for levels with a reference such as `dBm`.
+pub fn to_ucum(unit: &str) -> Option<&'static str> {
     UNITS.iter().chain(UNREGISTERED).find(|(name, _)| *name == unit).map(|(_, ucum)| *ucum)
 }
 
-/// The registered name of a UCUM unit, for writing; the first in the table.
-pub(crate) fn senml_of(ucum: &str) -> Option<&'static str> {
+/// Returns the first registered SenML symbol for a UCUM unit, for encoding.
+pub(crate) fn from_ucum(ucum: &str) -> Option<&'static str> {
     UNITS.iter().find(|(_, known)| *known == ucum).map(|(name, _)| *name)
 }
 
-/// Whether a pack with this unit says that it has such units: the secondary ones (RFC 8798, section 3, and later entries).
+/// Returns whether `unit` is a secondary unit (RFC 8798, section 3, and later registrations), which requires a higher
+/// pack version.
 pub(crate) fn is_secondary(unit: &str) -> bool {
     SECONDARY.contains(&unit)
 }
@@ -23,7 +24,7 @@ const SECONDARY: [&str; 39] = [
     "B/s", "ppb", "ppt", "VAh", "mg/l", "ug/l", "g/l",
 ];
 
-/// Read, and never written.
+/// Unregistered units, which are accepted when decoding but never emitted.
 #[rustfmt::skip]
 const UNREGISTERED: &[(&str, &str)] = &[
     ("%/1", "%"), ("A/m", "A/m"), ("C/m2", "C/m2"), ("F/m", "F/m"), ("H/m", "H/m"), ("N/C", "N/C"),
@@ -31,14 +32,14 @@ const UNREGISTERED: &[(&str, &str)] = &[
     ("tbit/s", "Tbit/s"), ("m3/h", "m3/h"), ("us", "us"), ("W/sr", "W/sr"), ("kg/s", "kg/s"), ("dam", "dam"),
 ];
 
-/// Registered units.
+/// The registered units and their UCUM equivalents.
 const UNITS: &[(&str, &str)] = &[
-    // Percent whatever it is of; the others say what they are of.
+    // The generic percent comes first, so that it is preferred for encoding.
     ("/100", "%"),
     ("%EL", "%"),
     ("%RH", "%"),
     ("/", "1"),
-    // No percentage, whatever it looks like: 0.5 is a half (RFC 8428, section 12.1, note 2).
+    // SenML's `%` is a ratio, not a percentage: 0.5 means one half (RFC 8428, section 12.1, note 2).
     ("%", "1"),
     ("/1000", "[ppth]"),
     ("1/min", "/min"),
@@ -125,7 +126,7 @@ const UNITS: &[(&str, &str)] = &[
     ("dB", "dB"),
     ("rad", "rad"),
     ("s", "s"),
-    // What is left of a battery.
+    // The remaining battery life in seconds.
     ("EL", "s"),
     ("sr", "sr"),
     ("ug/m3", "ug/m3"),
@@ -142,29 +143,29 @@ mod tests {
     use crate::ucum::Unit;
 
     #[test]
-    fn every_unit_named_is_one_of_ucum() {
+    fn all_units_map_to_valid_ucum() {
         for (name, ucum) in UNITS.iter().chain(UNREGISTERED) {
             assert!(Unit::parse(ucum).is_ok(), "{name}: {ucum}");
         }
-        assert_eq!((ucum_of("%RH"), ucum_of("lat"), ucum_of("dBm")), (Some("%"), Some("deg"), None));
+        assert_eq!((to_ucum("%RH"), to_ucum("lat"), to_ucum("dBm")), (Some("%"), Some("deg"), None));
     }
 
     #[test]
-    fn only_registered_units_are_written() {
+    fn encodes_only_registered_units() {
         for unit in ["kPa", "m3/h", "us"] {
-            assert_eq!((ucum_of(unit), senml_of(unit)), (Some(unit), None));
+            assert_eq!((to_ucum(unit), from_ucum(unit)), (Some(unit), None));
         }
         for ucum in ["By/s", "[ppb]", "[pptr]", "V.A.h", "mg/l", "ug/l", "g/l"] {
-            assert!(senml_of(ucum).is_some_and(is_secondary), "{ucum}");
+            assert!(from_ucum(ucum).is_some_and(is_secondary), "{ucum}");
         }
-        assert_eq!(senml_of("[NTU]").map(is_secondary), Some(false));
+        assert_eq!(from_ucum("[NTU]").map(is_secondary), Some(false));
     }
 
     #[test]
-    fn a_ratio_is_no_percentage_and_a_battery_has_seconds() {
-        assert_eq!([ucum_of("%"), ucum_of("/"), ucum_of("/100")], [Some("1"), Some("1"), Some("%")]);
-        assert_eq!([ucum_of("%EL"), ucum_of("EL")], [Some("%"), Some("s")]);
-        let written = ["%", "1", "s", "deg", "/min"].map(senml_of);
+    fn distinguishes_ratios_percentages_and_battery_units() {
+        assert_eq!([to_ucum("%"), to_ucum("/"), to_ucum("/100")], [Some("1"), Some("1"), Some("%")]);
+        assert_eq!([to_ucum("%EL"), to_ucum("EL")], [Some("%"), Some("s")]);
+        let written = ["%", "1", "s", "deg", "/min"].map(from_ucum);
         assert_eq!(written, [Some("/100"), Some("/"), Some("s"), Some("deg"), Some("1/min")]);
     }
 }

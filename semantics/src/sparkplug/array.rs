@@ -1,4 +1,5 @@
-//! Arrays, which a metric holds as bytes: little-endian, one element after the other (Eclipse Sparkplug 3.0, section 6.4.17).
+//! Decodes Sparkplug arrays, which a metric stores as packed little-endian bytes (Eclipse Sparkplug 3.0, section
+//! 6.4.17).
 use crate::{
     error::Error,
     limits::ARRAY_ELEMENTS_MAX,
@@ -8,18 +9,19 @@ use crate::{
 };
 use num_bigint::BigInt;
 
-/// Floats that are no numbers have their place, but no value.
+/// The elements of an array. NaN and infinities keep their index but have no value.
 type Elements = Vec<Option<Measurement>>;
 
-/// The elements, if this type is an array and the bytes are one of at most [`ARRAY_ELEMENTS_MAX`].
+/// Decodes an array. Returns `None` if `kind` is not an array type, the bytes are malformed, or there are more than
+/// [`ARRAY_ELEMENTS_MAX`] elements.
 pub(super) fn elements(bytes: &[u8], kind: u64, work: &mut Work<'_>) -> Result<Option<Elements>, Error> {
     let width = match kind {
         22 | 26 => 1,
         23 | 27 => 2,
         24 | 28 | 30 => 4,
         25 | 29 | 31 | 34 => 8,
-        32 => return Ok(truths(bytes)),
-        33 => return Ok(texts(bytes)),
+        32 => return Ok(booleans(bytes)),
+        33 => return Ok(strings(bytes)),
         _ => return Ok(None),
     };
     let chunks = bytes.chunks_exact(width);
@@ -28,7 +30,7 @@ pub(super) fn elements(bytes: &[u8], kind: u64, work: &mut Work<'_>) -> Result<O
     }
     let mut elements = Vec::with_capacity(chunks.len());
     for chunk in chunks {
-        // A binary64 may have hundreds of digits.
+        // A binary64 value may have hundreds of decimal digits.
         work.number(if kind == 31 { 1_024 } else { 64 })?;
         let raw = chunk.iter().rev().fold(0, |raw, byte| raw << 8 | u64::from(*byte));
         let number = match kind {
@@ -42,17 +44,17 @@ pub(super) fn elements(bytes: &[u8], kind: u64, work: &mut Work<'_>) -> Result<O
     Ok(Some(elements))
 }
 
-/// A count of four bytes, then bits, the highest first.
-fn truths(bytes: &[u8]) -> Option<Elements> {
+/// Decodes a boolean array: a four-byte count followed by bits, most significant first.
+fn booleans(bytes: &[u8]) -> Option<Elements> {
     let (count, bits) = bytes.split_first_chunk()?;
     let count = usize::try_from(u32::from_le_bytes(*count)).ok().filter(|count| *count <= ARRAY_ELEMENTS_MAX)?;
     let bits = bits.get(..count.div_ceil(8))?.iter().flat_map(|byte| (0..8).rev().map(move |bit| byte >> bit & 1 == 1));
-    Some(bits.take(count).map(|truth| Some(Measurement::Bool(truth))).collect())
+    Some(bits.take(count).map(|flag| Some(Measurement::Bool(flag))).collect())
 }
 
-/// Each ends with a zero byte.
-fn texts(bytes: &[u8]) -> Option<Elements> {
-    let texts = std::str::from_utf8(bytes).ok()?.split_terminator('\0');
-    let fits = texts.clone().nth(ARRAY_ELEMENTS_MAX).is_none();
-    fits.then(|| texts.map(|text| Some(Measurement::Text(text.to_owned()))).collect())
+/// Decodes an array of NUL-terminated strings.
+fn strings(bytes: &[u8]) -> Option<Elements> {
+    let strings = std::str::from_utf8(bytes).ok()?.split_terminator('\0');
+    let fits = strings.clone().nth(ARRAY_ELEMENTS_MAX).is_none();
+    fits.then(|| strings.map(|text| Some(Measurement::Text(text.to_owned()))).collect())
 }

@@ -1,10 +1,13 @@
-//! Sparkplug B payloads (Eclipse Sparkplug 3.0, section 6.4) as records: metrics with their names, times and units.
+//! Decodes Sparkplug B payloads (Eclipse Sparkplug 3.0, section 6.4) into records with a name, time and unit.
 //!
-//! Integers have their sign from the metric's type: some libraries write an Int8 of -5 in 8 bits, others in 32. Where a message
-//! leaves names and types to the birth message, a gateway puts them back before anybody reads it; a metric that has only an
-//! alias then is called `@` and its alias. Metrics of a template have its name before theirs, and so have columns of a table (a data set), each
-//! row of which is a record for every column: `Motor 1/Speed`. Elements of an array are records of one name, too.
-//! A metric whose quality is not good has no value.
+//! - The metric's data type determines the sign and width of an integer. Some libraries encode an Int8 of -5 in 8 bits
+//!   and others in 32 bits.
+//! - Data messages may omit the names and types that the birth certificate declares. A gateway restores them before
+//!   decoding. A metric that still has only an alias is named `@` followed by the alias.
+//! - Template members and data set columns are prefixed with the parent metric's name, as in `Motor 1/Speed`. Each data
+//!   set row yields one record per column.
+//! - An array yields one record per element, all with the same name.
+//! - A metric whose quality is not good is skipped.
 mod array;
 
 use crate::{
@@ -18,7 +21,7 @@ use crate::{
 use num_bigint::BigInt;
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::LazyLock};
 
-/// As much of `sparkplug_b.proto` as is read.
+/// The subset of `sparkplug_b.proto` that is decoded.
 const PROTO: &str = "
     message Payload { optional uint64 timestamp = 1; repeated Metric metrics = 2; }
     message Metric {
@@ -45,19 +48,20 @@ const PROTO: &str = "
 
 static SCHEMA: LazyLock<Result<Schema, String>> = LazyLock::new(|| Schema::parse(PROTO, None));
 
-/// Properties of a metric that name its unit.
+/// The metric properties that may hold the unit.
 const UNITS: [&str; 3] = ["engUnit", "Engineering Units", "unit"];
-/// Codes of the property `Quality` that are good: Sparkplug has 192, OPC those up to 255. Bad is 0, stale 500.
-const GOOD: RangeInclusive<i32> = 192..=255;
-/// The property that says which element of an array a record is, from 0.
+/// The `Quality` codes that mean "good". Sparkplug uses 192, and OPC uses values up to 255. "Bad" is 0 and "stale" is
+/// 500.
+const GOOD_QUALITY: RangeInclusive<i32> = 192..=255;
+/// The property that holds the zero-based index of an array element.
 const INDEX: &str = "index";
 
 type Properties = BTreeMap<String, Value>;
 
-/// Reads the metrics of a payload. `now_ms` is the time of those that have none.
+/// Decodes the metrics of a payload. `now_ms` is used if neither the metric nor the payload has a timestamp.
 ///
 /// # Errors
-/// Those of [`protobuf::parse`].
+/// Returns any error from [`protobuf::parse`].
 pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Vec<Record>, Error> {
     let schema = SCHEMA.as_ref().map_err(|_| Error::NoValue)?;
     let payload = protobuf::parse(schema, bytes, work)?;
@@ -67,9 +71,16 @@ pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Ve
     Ok(records)
 }
 
-/// Metrics of a payload, or of a template whose name and time they take over. Payloads nest as deep as Protocol Buffers may.
-fn collect(of: &Value, prefix: &str, time: u64, records: &mut Vec<Record>, work: &mut Work<'_>) -> Result<(), Error> {
-    for metric in of.get("metrics").and_then(Value::as_array).unwrap_or_default() {
+/// Collects the metrics of a payload or template, which inherit its name prefix and time. The Protocol Buffers decoder
+/// bounds the recursion depth.
+fn collect(
+    parent: &Value,
+    prefix: &str,
+    time: u64,
+    records: &mut Vec<Record>,
+    work: &mut Work<'_>,
+) -> Result<(), Error> {
+    for metric in parent.get("metrics").and_then(Value::as_array).unwrap_or_default() {
         work.number(64)?;
         work.spend(prices::PARSE_BYTE, prefix.len())?;
         if metric.get("is_null").and_then(Value::as_bool) == Some(true) {
@@ -82,7 +93,7 @@ fn collect(of: &Value, prefix: &str, time: u64, records: &mut Vec<Record>, work:
         };
         let (properties, size) = properties(metric, work)?;
         let quality = properties.get("Quality").and_then(Value::as_number);
-        if quality.is_some_and(|code| !code.to_i32().is_some_and(|code| GOOD.contains(&code))) {
+        if quality.is_some_and(|code| !code.to_i32().is_some_and(|code| GOOD_QUALITY.contains(&code))) {
             continue;
         }
         let time = number(metric, "timestamp").unwrap_or(time);
@@ -91,48 +102,50 @@ fn collect(of: &Value, prefix: &str, time: u64, records: &mut Vec<Record>, work:
             continue;
         }
         match metric.get("template_value") {
-            // What a birth says of a kind of template are no values.
+            // A template definition describes a type and carries no values.
             Some(template) if template.get("is_definition").and_then(Value::as_bool) == Some(true) => {}
             Some(template) => collect(template, &format!("{name}/"), time, records, work)?,
             None => {
                 let kind = number(metric, "datatype").unwrap_or(0);
-                let Some(mut whole) = record(value(metric, kind), unit(metric), name, time) else { continue };
-                whole.other = properties;
-                spread(whole, kind, size, records, work)?;
+                let Some(mut metric_record) = record(value(metric, kind), unit(metric), name, time) else { continue };
+                metric_record.other = properties;
+                push_expanded(metric_record, kind, size, records, work)?;
             }
         }
     }
     Ok(())
 }
 
-/// An array as a record for each element; all else as it is. `size`: bytes of the properties, the unit among them.
-fn spread(
-    mut whole: Record,
+/// Appends a record, expanding an array into one record per element. `size` is the length of the properties in bytes,
+/// including the unit.
+fn push_expanded(
+    mut metric_record: Record,
     kind: u64,
     size: usize,
     records: &mut Vec<Record>,
     work: &mut Work<'_>,
 ) -> Result<(), Error> {
-    let elements = match &whole.value {
+    let elements = match &metric_record.value {
         Some(Measurement::Data(bytes)) => array::elements(bytes, kind, work)?,
         _ => None,
     };
     let Some(elements) = elements else {
-        records.push(whole);
+        records.push(metric_record);
         return Ok(());
     };
-    whole.value = None;
+    metric_record.value = None;
     for (index, value) in (0u64..).zip(elements).filter(|(_, value)| value.is_some()) {
-        work.spend(prices::MESSAGE, whole.other.len().saturating_add(1))?;
-        work.spend(prices::PARSE_BYTE, whole.name.len().saturating_add(size))?;
-        let mut element = Record { value, ..whole.clone() };
+        work.spend(prices::MESSAGE, metric_record.other.len().saturating_add(1))?;
+        work.spend(prices::PARSE_BYTE, metric_record.name.len().saturating_add(size))?;
+        let mut element = Record { value, ..metric_record.clone() };
         element.other.insert(INDEX.to_owned(), Value::Number(Decimal::from(index)));
         records.push(element);
     }
     Ok(())
 }
 
-/// Properties of a metric, and the bytes of their texts. Of equal names the last counts: a gateway puts those of the birth first.
+/// Returns a metric's properties and the total length of their strings. The last duplicate key wins, because a gateway
+/// puts the birth certificate's properties first.
 fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize), Error> {
     let list = |name| metric.get("properties").and_then(|set| set.get(name)?.as_array()).unwrap_or_default();
     let (mut properties, mut size) = (Properties::new(), 0usize);
@@ -140,7 +153,7 @@ fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize)
         work.number(64)?;
         let value = match value(property, number(property, "type").unwrap_or(0)) {
             Some(Measurement::Number(number)) => Value::Number(number),
-            Some(Measurement::Bool(truth)) => Value::Bool(truth),
+            Some(Measurement::Bool(flag)) => Value::Bool(flag),
             Some(Measurement::Text(text)) => Value::Text(text),
             _ => Value::Null,
         };
@@ -150,7 +163,7 @@ fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize)
     Ok((properties, size))
 }
 
-/// Values of a table, row by row.
+/// Collects the values of a data set, row by row.
 fn rows(table: &Value, name: &str, time: u64, records: &mut Vec<Record>, work: &mut Work<'_>) -> Result<(), Error> {
     let list = |name: &str| table.get(name).and_then(Value::as_array).unwrap_or_default();
     let (columns, types) = (list("columns"), list("types"));
@@ -168,7 +181,7 @@ fn rows(table: &Value, name: &str, time: u64, records: &mut Vec<Record>, work: &
     Ok(())
 }
 
-/// None for metrics without a value.
+/// Builds a record, or returns `None` if the metric has no value.
 fn record(value: Option<Measurement>, unit: Option<String>, name: String, time_ms: u64) -> Option<Record> {
     Some(Record {
         name,
@@ -182,10 +195,10 @@ fn record(value: Option<Measurement>, unit: Option<String>, name: String, time_m
     })
 }
 
-/// The value of a metric, or of a place in a table, of this type.
+/// Decodes the value of a metric, property or data set cell with the data type `kind`.
 fn value(metric: &Value, kind: u64) -> Option<Measurement> {
     if let Some(raw) = number(metric, "int_value").or_else(|| number(metric, "long_value")) {
-        // Int8 to Int64, UInt8 to UInt64; the others are as wide as their field.
+        // Types 1 to 4 are Int8 to Int64, and 5 to 8 are UInt8 to UInt64. Other types use the full field.
         let (signed, bits) = match kind {
             1..=4 => (true, 4u64.wrapping_shl(u32::try_from(kind).unwrap_or(0))),
             5..=8 => (false, 2u64.wrapping_shl(u32::try_from(kind.saturating_sub(3)).unwrap_or(0))),
@@ -198,7 +211,7 @@ fn value(metric: &Value, kind: u64) -> Option<Measurement> {
     let found = ["float_value", "double_value", "boolean_value", "string_value", "bytes_value"];
     match found.iter().find_map(|name| metric.get(name))? {
         Value::Number(number) => Some(Measurement::Number(number.clone())),
-        Value::Bool(truth) => Some(Measurement::Bool(*truth)),
+        Value::Bool(flag) => Some(Measurement::Bool(*flag)),
         Value::Text(text) => Some(Measurement::Text(text.clone())),
         Value::Bytes(bytes) => Some(Measurement::Data(bytes.clone())),
         _ => None,
@@ -213,7 +226,7 @@ fn unit(metric: &Value) -> Option<String> {
     Some(unit.to_owned()).filter(|unit| !unit.is_empty())
 }
 
-/// Integers of the payload have no exponent.
+/// Returns an unsigned integer field. Decoded integers always have an exponent of zero.
 fn number(value: &Value, name: &str) -> Option<u64> {
     let number = value.get(name)?.as_number().filter(|number| number.exponent() == 0)?;
     u64::try_from(number.number()).ok()

@@ -1,7 +1,7 @@
-//! Text for people and for terminals: one value alone, lines of a meter or a logger, sentences of a receiver.
+//! Decodes plain-text payloads, such as single values, meter and logger lines, and NMEA sentences.
 //!
-//! Each line is compared with the patterns of the mapping: those of `lines`, of which the first that fits counts, and those that
-//! stand in rules. What they find are values of that line.
+//! Each line is matched against the patterns in `lines`, where the first match wins, and against every inline pattern
+//! of the rules. The captured values become the fields of that line.
 mod pattern;
 
 pub(crate) use pattern::{Pattern, number_end};
@@ -12,38 +12,38 @@ use crate::{
 };
 use std::{borrow::Cow, collections::BTreeMap};
 
-/// What a mapping knows of a text.
+/// The patterns of a text mapping.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Lines {
-    /// How lines look; names of their values are names of fields.
+pub(crate) struct LinePatterns {
+    /// The patterns from `lines`. Their placeholder names are field names.
     pub(crate) patterns: Vec<Pattern>,
-    /// Patterns that stand in rules, with the names of their fields.
+    /// The inline patterns from rules, each with its field name.
     pub(crate) inline: Vec<(String, Pattern)>,
 }
 
-/// Values of a line, by the names of fields.
+/// The values captured from one line, by field name.
 pub(crate) type Line = BTreeMap<String, String>;
 
-impl Lines {
-    /// Reads a text. Lines without a value are left out.
+impl LinePatterns {
+    /// Matches each line of a payload. Lines that yield no value are dropped.
     ///
     /// # Errors
-    /// Those of the meter, and of too many lines.
+    /// Returns an error if the meter is exhausted or the step limit is exceeded.
     pub(crate) fn read(&self, payload: &[u8], work: &mut Work<'_>) -> Result<Vec<Line>, Error> {
         let mut found = Vec::new();
         for text in
-            decoded(payload).split(['\n', '\r']).filter(|line| !line.trim_matches(pattern::is_nothing).is_empty())
+            decoded(payload).split(['\n', '\r']).filter(|line| !line.trim_matches(pattern::is_ignorable).is_empty())
         {
             let mut line = Line::new();
             for pattern in &self.patterns {
-                compare(text, work)?;
+                charge_match(text, work)?;
                 if let Some(values) = pattern.read(text) {
                     line.extend(values.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
                     break;
                 }
             }
             for (name, pattern) in &self.inline {
-                compare(text, work)?;
+                charge_match(text, work)?;
                 let value = pattern.read(text).and_then(|values| values.first().map(|(_, value)| (*value).to_owned()));
                 line.extend(value.map(|value| (name.clone(), value)));
             }
@@ -55,13 +55,13 @@ impl Lines {
     }
 }
 
-/// Announces the comparison of a text with a pattern.
-pub(crate) fn compare(text: &str, work: &mut Work<'_>) -> Result<(), Error> {
+/// Charges for matching `text` against one pattern.
+pub(crate) fn charge_match(text: &str, work: &mut Work<'_>) -> Result<(), Error> {
     work.step()?;
     work.spend(prices::SCAN_BYTE, text.len())
 }
 
-/// UTF-8, or else one byte a character (ISO 8859-1), as small devices write `°`.
+/// Decodes bytes as UTF-8, falling back to ISO 8859-1, which embedded devices often use for `°`.
 pub(crate) fn decoded(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text.trim_start_matches('\u{feff}')),

@@ -1,77 +1,77 @@
-//! Patterns: a text as it looks, with braces where its values are.
+//! Text patterns: literal text with placeholders in braces.
 //!
 //! ```text
-//!  {} °C                                   the value, before a sign that is always there
-//!  1-0:1.8.1({}*kWh)                       between two
-//!  $GPGGA,{time},{latitude},{north},{*}    values with names, and what may be anything
-//!  {*}temperature={:number}{*}             as far as a number goes
-//!  T{t:4}H{h:3}                            so many characters
+//!  {} °C                                   a value followed by a literal
+//!  1-0:1.8.1({}*kWh)                       a value between two literals
+//!  $GPGGA,{time},{latitude},{north},{*}    named values and a wildcard
+//!  {*}temperature={:number}{*}             a value that extends to the end of a number
+//!  T{t:4}H{h:3}                            fixed-width values
 //! ```
 //!
-//! A pattern is for the whole text. A value ends where what follows it in the pattern appears first, so that reading takes one
-//! pass. White space around values and at the ends says nothing.
+//! A pattern must match the whole input. A placeholder ends at the first occurrence of the next pattern element, so
+//! matching needs no backtracking. Whitespace around values and at both ends is ignored.
 use crate::limits::SELECTOR_BYTES_MAX;
 
-/// How a text looks.
+/// A compiled text pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pattern(Vec<Item>);
+pub(crate) struct Pattern(Vec<PatternItem>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Item {
-    /// What is always there.
-    Is(String),
-    /// White space between two values.
+enum PatternItem {
+    /// Text that must match exactly.
+    Literal(String),
+    /// Whitespace that separates two values.
     Space,
     Value {
-        name: Name,
-        size: Size,
+        name: CaptureName,
+        size: CaptureWidth,
     },
 }
 
-/// What a value is called.
+/// The name of a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Name {
-    /// `{*}`: it may be anything.
+enum CaptureName {
+    /// The wildcard `{*}`, which is not captured.
     Skipped,
-    /// Empty for `{}`.
+    /// A captured value. The name is empty for `{}`.
     Named(String),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Size {
-    /// Up to what follows.
+enum CaptureWidth {
+    /// Extends to the next pattern element.
     Open,
-    /// A sign, digits, a point and digits.
+    /// Matches an optional sign, digits and an optional fraction.
     Number,
     Characters(usize),
 }
 
 impl Pattern {
-    /// Reads a pattern.
+    /// Compiles a pattern.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a message that describes the problem.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.len() > SELECTOR_BYTES_MAX {
-            return Err(format!("a pattern has at most {SELECTOR_BYTES_MAX} bytes"));
+            return Err(format!("pattern is longer than {SELECTOR_BYTES_MAX} bytes"));
         }
         let mut items = Vec::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             push(&mut items, before);
-            // Two braces are one that is always there.
+            // `{{` is a literal brace.
             if let Some(after) = after.strip_prefix('{') {
                 push(&mut items, "{");
                 rest = after;
                 continue;
             }
-            let (inside, behind) = after.split_once('}').ok_or("a brace is not closed; {{ stands for a brace")?;
+            let (inside, tail) = after.split_once('}').ok_or("unclosed brace; use {{ for a literal brace")?;
             items.push(value(inside)?);
-            rest = behind;
+            rest = tail;
         }
         push(&mut items, rest);
         let mut items: Vec<_> = items.into_iter().map(trimmed).collect();
-        let is_space = |item: Option<&Item>| item == Some(&Item::Space);
+        let is_space = |item: Option<&PatternItem>| item == Some(&PatternItem::Space);
         if is_space(items.first()) {
             items.remove(0);
         }
@@ -79,45 +79,49 @@ impl Pattern {
             items.pop();
         }
         for pair in items.windows(2) {
-            if let [Item::Value { size: Size::Open, .. }, Item::Value { size: Size::Open | Size::Characters(_), .. }] =
-                pair
+            if let [
+                PatternItem::Value { size: CaptureWidth::Open, .. },
+                PatternItem::Value { size: CaptureWidth::Open | CaptureWidth::Characters(_), .. },
+            ] = pair
             {
-                return Err("two values touch, and nothing says where the first one ends".to_owned());
+                return Err(
+                    "adjacent placeholders are ambiguous; add a separator or give the first one a width".to_owned()
+                );
             }
         }
         Ok(Self(items))
     }
 
-    /// Names of its values; the one of `{}` is empty.
+    /// Returns the names of the captured values. The name of `{}` is empty.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|item| match item {
-            Item::Value { name: Name::Named(name), .. } => Some(name.as_str()),
+            PatternItem::Value { name: CaptureName::Named(name), .. } => Some(name.as_str()),
             _ => None,
         })
     }
 
-    /// Names and values; none if the text looks different.
+    /// Returns the captured names and values, or `None` if the input does not match.
     pub(crate) fn read<'p, 't>(&'p self, text: &'t str) -> Option<Vec<(&'p str, &'t str)>> {
-        let mut rest = text.trim_matches(is_nothing);
+        let mut rest = text.trim_matches(is_ignorable);
         let mut found = Vec::new();
         for (position, item) in self.0.iter().enumerate() {
             rest = match item {
-                Item::Is(text) => rest.trim_start().strip_prefix(text.as_str())?,
-                Item::Space => Some(rest.trim_start()).filter(|trimmed| trimmed.len() < rest.len())?,
-                Item::Value { name, size } => {
+                PatternItem::Literal(text) => rest.trim_start().strip_prefix(text.as_str())?,
+                PatternItem::Space => Some(rest.trim_start()).filter(|trimmed| trimmed.len() < rest.len())?,
+                PatternItem::Value { name, size } => {
                     let rest = rest.trim_start();
                     let end = match size {
-                        Size::Open => end(rest, self.0.get(position.saturating_add(1)..).unwrap_or_default())?,
-                        Size::Number => number_end(rest)?,
-                        Size::Characters(count) => {
+                        CaptureWidth::Open => end(rest, self.0.get(position.saturating_add(1)..).unwrap_or_default())?,
+                        CaptureWidth::Number => number_end(rest)?,
+                        CaptureWidth::Characters(count) => {
                             rest.char_indices().map(|(at, _)| at).chain([rest.len()]).nth(*count)?
                         }
                     };
-                    let (value, behind) = rest.split_at_checked(end)?;
-                    if let Name::Named(name) = name {
+                    let (value, tail) = rest.split_at_checked(end)?;
+                    if let CaptureName::Named(name) = name {
                         found.push((name.as_str(), value.trim()));
                     }
-                    behind
+                    tail
                 }
             };
         }
@@ -125,33 +129,33 @@ impl Pattern {
     }
 }
 
-/// Adds what is always there.
-fn push(items: &mut Vec<Item>, text: &str) {
+/// Appends literal text, merging it with a preceding literal.
+fn push(items: &mut Vec<PatternItem>, text: &str) {
     match items.last_mut() {
         _ if text.is_empty() => {}
-        Some(Item::Is(before)) => before.push_str(text),
-        _ => items.push(Item::Is(text.to_owned())),
+        Some(PatternItem::Literal(before)) => before.push_str(text),
+        _ => items.push(PatternItem::Literal(text.to_owned())),
     }
 }
 
-/// White space that touches a value says nothing, unless it alone parts two of them.
-fn trimmed(item: Item) -> Item {
+/// Trims a literal. A literal that consists only of whitespace becomes a separator.
+fn trimmed(item: PatternItem) -> PatternItem {
     match item {
-        Item::Is(text) if text.trim().is_empty() => Item::Space,
-        Item::Is(text) => Item::Is(text.trim().to_owned()),
+        PatternItem::Literal(text) if text.trim().is_empty() => PatternItem::Space,
+        PatternItem::Literal(text) => PatternItem::Literal(text.trim().to_owned()),
         value => value,
     }
 }
 
-/// What stands between braces: a name, and how far the value goes.
-fn value(inside: &str) -> Result<Item, String> {
+/// Parses the contents of a placeholder: a name and an optional width.
+fn value(inside: &str) -> Result<PatternItem, String> {
     let (name, size) = inside.split_once(':').unwrap_or((inside, ""));
     let size = match size {
-        "" => Size::Open,
-        "number" => Size::Number,
+        "" => CaptureWidth::Open,
+        "number" => CaptureWidth::Number,
         count => match count.parse() {
-            Ok(count) if (1..=SELECTOR_BYTES_MAX).contains(&count) => Size::Characters(count),
-            _ => return Err(format!("{{{inside}}}: after the colon stands \"number\", or how many characters it has")),
+            Ok(count) if (1..=SELECTOR_BYTES_MAX).contains(&count) => CaptureWidth::Characters(count),
+            _ => return Err(format!("{{{inside}}}: expected \"number\" or a character count after the colon")),
         },
     };
     let is_name = |name: &str| {
@@ -159,27 +163,27 @@ fn value(inside: &str) -> Result<Item, String> {
             && !name.starts_with(|first: char| first.is_ascii_digit())
     };
     match name {
-        "*" => Ok(Item::Value { name: Name::Skipped, size }),
-        name if is_name(name) => Ok(Item::Value { name: Name::Named(name.to_owned()), size }),
-        _ => Err(format!("{{{inside}}}: a name has letters, digits and _; {{*}} may be anything")),
+        "*" => Ok(PatternItem::Value { name: CaptureName::Skipped, size }),
+        name if is_name(name) => Ok(PatternItem::Value { name: CaptureName::Named(name.to_owned()), size }),
+        _ => Err(format!("{{{inside}}}: a name may contain letters, digits and _; use {{*}} as a wildcard")),
     }
 }
 
-/// Where a value ends that has no end of its own.
-fn end(text: &str, following: &[Item]) -> Option<usize> {
+/// Returns the end offset of a placeholder that has no fixed width.
+fn end(text: &str, following: &[PatternItem]) -> Option<usize> {
     match following {
         [] => Some(text.len()),
-        // At the end of the text the last place counts: the whole text is meant.
-        [Item::Is(last)] => text.trim_end().strip_suffix(last.as_str()).map(str::len),
-        [Item::Is(next), ..] => text.find(next.as_str()),
-        [Item::Space, ..] => text.find(char::is_whitespace),
-        [Item::Value { .. }, ..] => {
+        // A final literal matches at the end of the input, because the pattern must cover all of it.
+        [PatternItem::Literal(last)] => text.trim_end().strip_suffix(last.as_str()).map(str::len),
+        [PatternItem::Literal(next), ..] => text.find(next.as_str()),
+        [PatternItem::Space, ..] => text.find(char::is_whitespace),
+        [PatternItem::Value { .. }, ..] => {
             text.char_indices().map(|(at, _)| at).find(|at| text.get(*at..).and_then(number_end).is_some())
         }
     }
 }
 
-/// Where the number ends with which a text begins.
+/// Returns the length of the number at the start of `text`, if there is one.
 pub(crate) fn number_end(text: &str) -> Option<usize> {
     let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
     let unsigned = text.strip_prefix(['+', '-']).map_or(text, |rest| rest.trim_start_matches(' '));
@@ -193,9 +197,9 @@ pub(crate) fn number_end(text: &str) -> Option<usize> {
     text.len().checked_sub(unsigned.len())?.checked_add(length)
 }
 
-/// White space, and signs that only guide a line: of serial protocols, and zeros at the end of a text in C.
-pub(super) fn is_nothing(sign: char) -> bool {
-    sign.is_whitespace() || sign.is_control()
+/// Returns whether a character is whitespace or a control character, such as serial framing or a NUL terminator.
+pub(super) fn is_ignorable(c: char) -> bool {
+    c.is_whitespace() || c.is_control()
 }
 
 #[cfg(test)]
@@ -209,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_where_the_braces_are() {
+    fn captures_placeholder_values() {
         for (pattern, text, expected) in [
             ("{}", "21.5", "=21.5"),
             ("{} °C", "21.5°C", "=21.5"),
@@ -244,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_that_say_nothing_clear_are_refused() {
+    fn rejects_invalid_or_ambiguous_patterns() {
         for pattern in ["{", "{a}{b}", "{a}{b:2}", "{a b}", "{a:x}", "{a:0}", "{1}", "{*a}"] {
             assert!(Pattern::parse(pattern).is_err(), "{pattern}");
         }

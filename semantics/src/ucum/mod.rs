@@ -1,22 +1,23 @@
-//! Units of UCUM, <https://ucum.org>, with exact conversions.
+//! UCUM units (<https://ucum.org>) with exact conversions.
 //!
 //! ```text
-//!  data/ucum-essence.xml ──build.rs──► rows ──first use──► table: factor, dimensions of each code
+//!  data/ucum-essence.xml ──build.rs──► rows ──first use──► table: factor and dimensions of each code
 //!                                                              │
-//!  "mm[Hg]/s" ──parser──► components, each found in it ──product──► Unit ──with another──► Conversion: y = x * a + b
+//!  "mm[Hg]/s" ──parser──► components, looked up in the table ──product──► Unit ──► Conversion: y = x * a + b
 //! ```
 //!
-//! - Case-sensitive codes, prefixes, powers, parentheses, annotations, whole-number factors: all of the grammar.
-//! - The constant `[pi]` is the table's decimal of 65 digits. Where it cancels (`deg` to `'`), results are exact.
-//! - Special units with a straight scale (`Cel`, `[degF]`, `[degRe]`) convert exactly. Those with a logarithm, a tangent or
-//!   a root (`dB`, `Np`, `[pH]`, `%[slope]`, ...) are valid units, but are refused by name where a conversion is needed.
-//! - Arbitrary units (`[iU]`, ...) convert to nothing but the same arbitrary unit.
-//! - Where the specification and its tests leave room: a leading `/` inverts the component after it; a number may carry an
-//!   annotation; special units take part in no product with other units, quotient or power.
+//! - The full grammar is supported: case-sensitive codes, prefixes, exponents, parentheses, annotations and integer
+//!   factors.
+//! - `[pi]` is the table's 65-digit decimal. Results are exact where it cancels, as from `deg` to `'`.
+//! - Special units with a linear scale (`Cel`, `[degF]`, `[degRe]`) convert exactly. Those defined by a logarithm,
+//!   tangent or root (`dB`, `Np`, `[pH]`, `%[slope]`, ...) are valid but cannot be converted.
+//! - Arbitrary units such as `[iU]` only convert to the same arbitrary unit.
+//! - Where the specification is ambiguous, a leading `/` inverts only the next component, a number may have an
+//!   annotation, and special units may not appear in a product with other units, a quotient or a power.
 mod parser;
 mod spelling;
 mod table;
 mod unit;
 
-pub(crate) use spelling::usual;
+pub(crate) use spelling::from_common_spelling;
 pub use unit::{Conversion, Unit, convert};

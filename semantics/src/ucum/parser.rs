@@ -1,5 +1,5 @@
-//! The grammar of units: UCUM, sections 3 to 13.
-use super::unit::Meaning;
+//! Parses unit expressions (UCUM, sections 3 to 13).
+use super::unit::UnitDefinition;
 use crate::{
     error::Error,
     json::quoted,
@@ -7,34 +7,34 @@ use crate::{
     number::Rational,
 };
 
-type Lookup<'a> = &'a mut dyn FnMut(&str) -> Option<Meaning>;
+type Lookup<'a> = &'a mut dyn FnMut(&str) -> Option<UnitDefinition>;
 
-/// Reads a whole unit; `lookup` knows symbols with their prefixes.
-pub(super) fn parse(text: &str, lookup: Lookup<'_>) -> Result<Meaning, Error> {
+/// Parses a complete unit expression. `lookup` resolves a symbol, including its prefix.
+pub(super) fn parse(text: &str, lookup: Lookup<'_>) -> Result<UnitDefinition, Error> {
     if text.len() > UNIT_BYTES_MAX {
         return Err(Error::limit("bytes of a unit", UNIT_BYTES_MAX));
     }
     if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(invalid(text, "only visible ASCII characters may stand in a unit"));
+        return Err(invalid(text, "units may only contain printable ASCII characters"));
     }
-    let mut parser = Parser { text, at: 0 };
-    let meaning = parser.term(lookup, 0)?;
+    let mut parser = UnitParser { text, at: 0 };
+    let definition = parser.term(lookup, 0)?;
     match parser.peek() {
-        None => Ok(meaning),
-        Some(_) => Err(parser.error("a component ends with `.` or `/`")),
+        None => Ok(definition),
+        Some(_) => Err(parser.error("expected `.` or `/`")),
     }
 }
 
-struct Parser<'a> {
+struct UnitParser<'a> {
     text: &'a str,
     at: usize,
 }
 
-impl<'a> Parser<'a> {
-    /// `["/"] component {("." | "/") component}`
-    fn term(&mut self, lookup: Lookup<'_>, depth: usize) -> Result<Meaning, Error> {
+impl<'a> UnitParser<'a> {
+    /// Parses `["/"] component {("." | "/") component}`.
+    fn term(&mut self, lookup: Lookup<'_>, depth: usize) -> Result<UnitDefinition, Error> {
         let mut product = if self.take(b'/') {
-            self.component(lookup, depth)?.power(-1).map_err(|reason| self.refuse(reason))?
+            self.component(lookup, depth)?.power(-1).map_err(|reason| self.combine_error(reason))?
         } else {
             self.component(lookup, depth)?
         };
@@ -46,45 +46,45 @@ impl<'a> Parser<'a> {
             };
             self.at = self.at.saturating_add(1);
             let component = self.component(lookup, depth)?;
-            let component = component.power(sign).map_err(|reason| self.refuse(reason))?;
-            product = product.product(&component).map_err(|reason| self.refuse(reason))?;
+            let component = component.power(sign).map_err(|reason| self.combine_error(reason))?;
+            product = product.product(&component).map_err(|reason| self.combine_error(reason))?;
         }
     }
 
-    fn component(&mut self, lookup: Lookup<'_>, depth: usize) -> Result<Meaning, Error> {
+    fn component(&mut self, lookup: Lookup<'_>, depth: usize) -> Result<UnitDefinition, Error> {
         if self.take(b'(') {
             if depth >= UNIT_DEPTH_MAX {
                 return Err(Error::limit("nested parentheses of a unit", UNIT_DEPTH_MAX));
             }
             let inner = self.term(lookup, depth.saturating_add(1))?;
             if !self.take(b')') {
-                return Err(self.error("a parenthesis is not closed"));
+                return Err(self.error("unclosed parenthesis"));
             }
             return Ok(inner);
         }
         if self.peek() == Some(b'{') {
             self.annotation()?;
-            return Ok(Meaning::one());
+            return Ok(UnitDefinition::one());
         }
         let run = self.symbol()?;
         if run.is_empty() {
-            return Err(self.error("a unit must stand here"));
+            return Err(self.error("expected a unit"));
         }
-        let meaning = self.annotatable(run, lookup)?;
+        let definition = self.annotatable(run, lookup)?;
         if self.peek() == Some(b'{') {
             self.annotation()?;
         }
-        Ok(meaning)
+        Ok(definition)
     }
 
-    /// A number, or a symbol with an exponent.
-    fn annotatable(&self, run: &str, lookup: Lookup<'_>) -> Result<Meaning, Error> {
+    /// Parses a number, or a symbol with an optional exponent.
+    fn annotatable(&self, run: &str, lookup: Lookup<'_>) -> Result<UnitDefinition, Error> {
         if run.bytes().all(|byte| byte.is_ascii_digit()) {
             let number = Rational::parse(run)?;
             if number.is_zero() {
-                return Err(self.error("a factor is above zero"));
+                return Err(self.error("a factor must be positive"));
             }
-            return Ok(Meaning::number(number));
+            return Ok(UnitDefinition::number(number));
         }
         let symbol = run.trim_end_matches(|c: char| c.is_ascii_digit());
         let digits = run.get(symbol.len()..).unwrap_or_default();
@@ -96,13 +96,13 @@ impl<'a> Parser<'a> {
             Some(b'+') => (symbol.get(..symbol.len().saturating_sub(1)).unwrap_or_default(), 1),
             _ => (symbol, 1),
         };
-        let meaning = lookup(symbol).ok_or_else(|| self.unknown(run))?;
+        let definition = lookup(symbol).ok_or_else(|| self.unknown(run))?;
         let exponent = digits.parse::<i32>().ok().filter(|exponent| *exponent <= UNIT_EXPONENT_MAX);
         let exponent = exponent.ok_or(Error::limit("exponents of a unit", 99))?.saturating_mul(sign);
-        meaning.power(exponent).map_err(|reason| self.refuse(reason))
+        definition.power(exponent).map_err(|reason| self.combine_error(reason))
     }
 
-    /// `{` any text `}`, which means nothing.
+    /// Skips an annotation in braces, which has no effect on the unit.
     fn annotation(&mut self) -> Result<(), Error> {
         let rest = self.text.get(self.at.saturating_add(1)..).unwrap_or_default();
         match rest.find(['{', '}']) {
@@ -110,19 +110,19 @@ impl<'a> Parser<'a> {
                 self.at = self.at.saturating_add(end).saturating_add(2);
                 Ok(())
             }
-            _ => Err(self.error("an annotation is closed, and has text")),
+            _ => Err(self.error("annotation is empty or unclosed")),
         }
     }
 
-    /// Up to the next operator outside square brackets.
+    /// Reads up to the next operator outside square brackets.
     fn symbol(&mut self) -> Result<&'a str, Error> {
         let start = self.at;
         let mut bracket = false;
         while let Some(byte) = self.peek() {
             match byte {
-                b'[' if bracket => return Err(self.error("brackets do not nest")),
+                b'[' if bracket => return Err(self.error("brackets cannot be nested")),
                 b'[' => bracket = true,
-                b']' if !bracket => return Err(self.error("a bracket closes that was not opened")),
+                b']' if !bracket => return Err(self.error("unmatched closing bracket")),
                 b']' => bracket = false,
                 b'.' | b'/' | b'(' | b')' | b'{' | b'}' if !bracket => break,
                 _ => {}
@@ -130,7 +130,7 @@ impl<'a> Parser<'a> {
             self.at = self.at.saturating_add(1);
         }
         if bracket {
-            return Err(self.error("a bracket is not closed"));
+            return Err(self.error("unclosed bracket"));
         }
         Ok(self.text.get(start..self.at).unwrap_or_default())
     }
@@ -148,27 +148,27 @@ impl<'a> Parser<'a> {
     }
 
     fn unknown(&self, symbol: &str) -> Error {
-        invalid(self.text, format!("{} is not a unit of UCUM", quoted(symbol)))
+        invalid(self.text, format!("{} is not a UCUM unit", quoted(symbol)))
     }
 
     fn error(&self, reason: &str) -> Error {
         invalid(self.text, format!("byte {}: {reason}", self.at))
     }
 
-    fn refuse(&self, reason: Refused) -> Error {
+    fn combine_error(&self, reason: CombineError) -> Error {
         match reason {
-            Refused::Special => self.error("a special unit stands alone: no product, quotient or power of it"),
-            Refused::TooLarge => Error::LimitExceeded { what: "bits of a unit's factor", limit: UNIT_BITS_MAX },
+            CombineError::Special => self.error("a special unit cannot be used in a product, quotient or power"),
+            CombineError::TooLarge => Error::LimitExceeded { what: "bits of a unit's factor", limit: UNIT_BITS_MAX },
         }
     }
 }
 
-/// Why units cannot be combined.
+/// An error from combining units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refused {
-    /// Special units have no products.
+pub(super) enum CombineError {
+    /// A special unit cannot be combined with other units.
     Special,
-    /// Factor or exponent beyond its limit.
+    /// The factor or an exponent exceeds its limit.
     TooLarge,
 }
 

@@ -1,8 +1,9 @@
-//! Units as people and machines write them: `°C`, `kWh/m³`, `gal/min`.
+//! Translates common unit spellings such as `°C`, `kWh/m³` and `gal/min` to UCUM.
 use crate::limits::UNIT_BYTES_MAX;
 
-/// The unit of UCUM that a usual spelling means. Some spellings are units of UCUM too, but others: `C` is a coulomb there.
-pub(crate) fn usual(text: &str) -> Option<String> {
+/// Returns the UCUM unit for a common spelling, or `None` if the translation changes nothing. Some spellings are also
+/// valid UCUM with a different meaning: in UCUM, `C` is the coulomb.
+pub(crate) fn from_common_spelling(text: &str) -> Option<String> {
     if text.len() > UNIT_BYTES_MAX {
         return None;
     }
@@ -14,11 +15,11 @@ pub(crate) fn usual(text: &str) -> Option<String> {
     (unit != text).then_some(unit)
 }
 
-/// Signs that UCUM writes in ASCII.
+/// Replaces Unicode symbols with their ASCII equivalents and removes whitespace.
 fn plain(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
-    for sign in text.chars().filter(|sign| !sign.is_whitespace()) {
-        match sign {
+    for c in text.chars().filter(|c| !c.is_whitespace()) {
+        match c {
             '¹' => plain.push('1'),
             '²' | '₂' => plain.push('2'),
             '³' => plain.push('3'),
@@ -35,14 +36,14 @@ fn plain(text: &str) -> String {
     plain
 }
 
-/// A text of units and the signs between them, unit by unit.
+/// Translates a compound unit component by component.
 fn product(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for part in text.split_inclusive(['/', '.', '(', ')']) {
         let unit = part.trim_end_matches(['/', '.', '(', ')']);
-        let name = unit.trim_end_matches(|sign: char| sign.is_ascii_digit() || matches!(sign, '-' | '+'));
+        let name = unit.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '-' | '+'));
         match word(name) {
-            // Of a unit that is a product itself all is meant.
+            // Parenthesize a compound replacement, so that operators apply to all of it.
             Some(known) if known.contains(['/', '.']) => out.push_str(&format!("({known})")),
             Some(known) => out.push_str(&known),
             None => out.push_str(name),
@@ -52,7 +53,7 @@ fn product(text: &str) -> String {
     out
 }
 
-/// One unit. The case of longer words says nothing.
+/// Translates a single unit. Names of three or more characters are matched case-insensitively.
 fn word(text: &str) -> Option<String> {
     let is = |known: &str| known == text || (known.len() >= 3 && known.eq_ignore_ascii_case(text));
     if let Some((_, unit)) = WORDS.iter().find(|(word, _)| is(word)) {
@@ -64,7 +65,7 @@ fn word(text: &str) -> Option<String> {
     })
 }
 
-/// Units that take prefixes, the longest first.
+/// The spellings that accept a prefix, longest first.
 const METRIC: [(&str, &str); 9] = [
     ("varh", "V.A.h"),
     ("VArh", "V.A.h"),
@@ -98,7 +99,7 @@ const WORDS: [(&str, &str); 89] = [
     ("pct", "%"),
     ("ppm", "[ppm]"),
     ("ppb", "[ppb]"),
-    // What a filter weighs is an annotation in UCUM.
+    // UCUM treats a weighting filter as an annotation, so it is dropped.
     ("dBA", "dB"),
     ("dB(A)", "dB"),
     ("hpa", "hPa"),
@@ -180,16 +181,22 @@ mod tests {
     };
 
     #[test]
-    fn every_word_means_a_unit_of_ucum() {
-        let wrong: Vec<_> = WORDS.iter().filter(|(_, unit)| Unit::parse(unit).is_err()).collect();
-        assert!(wrong.is_empty(), "{wrong:?}");
-        assert_eq!((usual("°C").as_deref(), usual("Cel"), usual("m")), (Some("Cel"), None, None));
-        assert_eq!(usual(&"²".repeat(UNIT_BYTES_MAX / 2)).map(|unit| unit.len()), Some(UNIT_BYTES_MAX / 2));
-        assert_eq!(usual(&"²".repeat(UNIT_BYTES_MAX / 2 + 1)), None);
+    fn all_spellings_map_to_valid_ucum() {
+        let invalid: Vec<_> = WORDS.iter().filter(|(_, unit)| Unit::parse(unit).is_err()).collect();
+        assert!(invalid.is_empty(), "{invalid:?}");
+        assert_eq!(
+            (from_common_spelling("°C").as_deref(), from_common_spelling("Cel"), from_common_spelling("m")),
+            (Some("Cel"), None, None)
+        );
+        assert_eq!(
+            from_common_spelling(&"²".repeat(UNIT_BYTES_MAX / 2)).map(|unit| unit.len()),
+            Some(UNIT_BYTES_MAX / 2)
+        );
+        assert_eq!(from_common_spelling(&"²".repeat(UNIT_BYTES_MAX / 2 + 1)), None);
     }
 
     #[test]
-    fn signs_products_and_prefixes_mean_what_people_mean() {
+    fn translates_symbols_products_and_prefixes() {
         for (text, to, expected) in [
             ("° F", "Cel", "-17.222"),
             ("kWh/m³", "J/m3", "3600000"),
@@ -213,7 +220,7 @@ mod tests {
             ("KWH", "W.h", "1000"),
             ("kvarh", "V.A.h", "1000"),
         ] {
-            let unit = usual(text).unwrap_or_else(|| panic!("{text}"));
+            let unit = from_common_spelling(text).unwrap_or_else(|| panic!("{text}"));
             let found = convert(&Decimal::from(1), &unit, to, -3, Rounding::HalfEven);
             let found = found.and_then(|number| Decimal::new(number, -3)?.to_rational().to_decimal());
             assert_eq!(found.map_or(String::new(), |number| number.to_string()), expected, "{text}: {unit}");

@@ -1,19 +1,19 @@
-//! The codes that UCUM knows, each with its value in base units.
+//! The UCUM unit table, resolved to base units.
 use super::{
     parser,
-    unit::{Meaning, Special},
+    unit::{Special, UnitDefinition},
 };
 use crate::{error::Error, number::Rational};
 use std::{collections::BTreeMap, sync::LazyLock};
 
-/// A row of UCUM's table: `code` is `value` times `unit`.
+/// A row of the UCUM table, which defines `code` as `value` times `unit`.
 #[derive(Debug)]
 pub(super) struct UnitRow {
     pub(super) code: &'static str,
-    /// Takes prefixes.
+    /// Whether the unit accepts a prefix.
     pub(super) metric: bool,
     pub(super) arbitrary: bool,
-    /// Name of the function of a special unit.
+    /// The name of the conversion function, for a special unit.
     pub(super) function: Option<&'static str>,
     pub(super) value: &'static str,
     pub(super) unit: &'static str,
@@ -21,17 +21,17 @@ pub(super) struct UnitRow {
 
 include!(concat!(env!("OUT_DIR"), "/ucum_table.rs"));
 
-/// A code with its meaning.
+/// A resolved row of the table.
 #[derive(Debug, Clone)]
-pub(super) struct Entry {
+pub(super) struct UnitEntry {
     pub(super) metric: bool,
-    pub(super) meaning: Meaning,
+    pub(super) definition: UnitDefinition,
 }
 
-static ENTRIES: LazyLock<BTreeMap<&'static str, Entry>> = LazyLock::new(|| {
+static ENTRIES: LazyLock<BTreeMap<&'static str, UnitEntry>> = LazyLock::new(|| {
     let mut entries = BTreeMap::new();
     for (position, code) in BASES.iter().enumerate() {
-        entries.insert(*code, Entry { metric: true, meaning: Meaning::base(position) });
+        entries.insert(*code, UnitEntry { metric: true, definition: UnitDefinition::base(position) });
     }
     for row in UNITS {
         let _ = resolve(row, &mut entries);
@@ -43,23 +43,23 @@ static PREFIX_VALUES: LazyLock<Vec<(&'static str, Rational)>> = LazyLock::new(||
     PREFIXES.iter().filter_map(|(code, value)| Some((*code, Rational::parse(value).ok()?.reduced()))).collect()
 });
 
-/// Finds a symbol: a code of the table, or a prefix with a metric one.
-pub(super) fn find(symbol: &str) -> Option<Meaning> {
+/// Looks up a symbol, which is either a code from the table or a prefix followed by a metric code.
+pub(super) fn find(symbol: &str) -> Option<UnitDefinition> {
     lookup(symbol, |code| ENTRIES.get(code).cloned())
 }
 
-fn lookup(symbol: &str, mut entry: impl FnMut(&str) -> Option<Entry>) -> Option<Meaning> {
+fn lookup(symbol: &str, mut entry: impl FnMut(&str) -> Option<UnitEntry>) -> Option<UnitDefinition> {
     if let Some(found) = entry(symbol) {
-        return Some(found.meaning);
+        return Some(found.definition);
     }
     PREFIX_VALUES.iter().find_map(|(prefix, value)| {
         let found = entry(symbol.strip_prefix(prefix)?).filter(|entry| entry.metric)?;
-        found.meaning.scaled(value).ok()
+        found.definition.scaled(value).ok()
     })
 }
 
-/// Rows refer to others in any order: those that one needs are resolved first.
-fn resolve(row: &'static UnitRow, entries: &mut BTreeMap<&'static str, Entry>) -> Result<Entry, Error> {
+/// Resolves a row to base units. Rows refer to each other in any order, so dependencies are resolved recursively.
+fn resolve(row: &'static UnitRow, entries: &mut BTreeMap<&'static str, UnitEntry>) -> Result<UnitEntry, Error> {
     if let Some(entry) = entries.get(row.code) {
         return Ok(entry.clone());
     }
@@ -69,20 +69,20 @@ fn resolve(row: &'static UnitRow, entries: &mut BTreeMap<&'static str, Entry>) -
             None => UNITS.iter().find(|row| row.code == code).and_then(|row| resolve(row, entries).ok()),
         })
     })?;
-    let mut meaning = inner.scaled(&Rational::parse(row.value)?)?;
-    meaning.factor = meaning.factor.reduced();
+    let mut definition = inner.scaled(&Rational::parse(row.value)?)?;
+    definition.factor = definition.factor.reduced();
     if let Some(function) = row.function {
-        meaning.special = Some(special(row.code, function, &meaning.factor)?);
+        definition.special = Some(special(row.code, function, &definition.factor)?);
     }
-    if row.arbitrary && meaning.arbitrary.is_empty() {
-        meaning.arbitrary.insert(row.code, 1);
+    if row.arbitrary && definition.arbitrary.is_empty() {
+        definition.arbitrary.insert(row.code, 1);
     }
-    let entry = Entry { metric: row.metric, meaning };
+    let entry = UnitEntry { metric: row.metric, definition };
     entries.insert(row.code, entry.clone());
     Ok(entry)
 }
 
-/// Zero of the scale in base units: UCUM, table of functions.
+/// Returns the scale of a special unit. For a linear scale, this is its zero point in base units.
 fn special(code: &'static str, function: &'static str, factor: &Rational) -> Result<Special, Error> {
     let celsius = || Rational::parse("273.15");
     Ok(match function {
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_has_a_meaning() {
+    fn resolves_every_row() {
         for row in UNITS {
             assert!(ENTRIES.contains_key(row.code), "{row:?}");
         }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_are_taken_by_metric_codes_only() {
+    fn only_metric_units_accept_prefixes() {
         assert!(find("mm").is_some() && find("m[H2O]").is_some() && find("mm[H2O]").is_some());
         assert!(find("m[in_i]").is_none() && find("mmin").is_none() && find("mmm").is_none());
     }

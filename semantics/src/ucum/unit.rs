@@ -1,6 +1,6 @@
-//! Units by what they mean, and conversions between them.
+//! Parsed units and the conversions between them.
 use super::{
-    parser::{self, Refused},
+    parser::{self, CombineError},
     table,
 };
 use crate::{
@@ -11,57 +11,57 @@ use crate::{
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
 
-/// Base units of UCUM: m, s, g, rad, K, C, cd.
+/// The number of UCUM base units: m, s, g, rad, K, C and cd.
 const BASES_COUNT: usize = 7;
 
-/// A unit of UCUM.
+/// A parsed UCUM unit.
 #[derive(Debug, Clone)]
 pub struct Unit {
     text: String,
-    meaning: Meaning,
+    definition: UnitDefinition,
 }
 
 impl Unit {
-    /// Reads a case-sensitive UCUM expression. The empty one is the unit of plain numbers.
+    /// Parses a case-sensitive UCUM expression. The empty string is the dimensionless unit.
     ///
     /// # Errors
-    /// [`Error::InvalidUnit`] with the reason; [`Error::LimitExceeded`].
+    /// Returns an error if the expression is invalid or exceeds a limit.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let meaning = if text.is_empty() { Meaning::one() } else { parser::parse(text, &mut table::find)? };
-        Ok(Self { text: text.to_owned(), meaning })
+        let definition = if text.is_empty() { UnitDefinition::one() } else { parser::parse(text, &mut table::find)? };
+        Ok(Self { text: text.to_owned(), definition })
     }
 
-    /// As it was written.
+    /// Returns the original expression.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// Product of two units: for tests of quantities.
+    /// Returns the product of two units. It is used by conformance tests.
     ///
     /// # Errors
-    /// [`Error::InvalidUnit`] for special units; [`Error::LimitExceeded`].
+    /// Returns [`Error::InvalidUnit`] if a unit is special or the result exceeds a limit.
     pub fn multiply(&self, other: &Self) -> Result<Self, Error> {
         self.combine(other, 1, '.')
     }
 
-    /// Quotient of two units: for tests of quantities.
+    /// Returns the quotient of two units. It is used by conformance tests.
     ///
     /// # Errors
-    /// [`Error::InvalidUnit`] for special units; [`Error::LimitExceeded`].
+    /// Returns [`Error::InvalidUnit`] if a unit is special or the result exceeds a limit.
     pub fn divide(&self, other: &Self) -> Result<Self, Error> {
         self.combine(other, -1, '/')
     }
 
     fn combine(&self, other: &Self, power: i32, operator: char) -> Result<Self, Error> {
         let text = format!("{}{operator}({})", self.text, other.text);
-        let product = other.meaning.power(power).and_then(|factor| self.meaning.product(&factor));
-        let meaning =
-            product.map_err(|_| Error::InvalidUnit { unit: text.clone(), reason: "no such product".into() })?;
-        Ok(Self { text, meaning })
+        let product = other.definition.power(power).and_then(|factor| self.definition.product(&factor));
+        let definition = product
+            .map_err(|_| Error::InvalidUnit { unit: text.clone(), reason: "these units cannot be combined".into() })?;
+        Ok(Self { text, definition })
     }
 }
 
-/// `y = x * factor + offset`.
+/// A linear conversion between two units: `y = x * factor + offset`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conversion {
     factor: Rational,
@@ -69,36 +69,37 @@ pub struct Conversion {
 }
 
 impl Conversion {
-    /// From one unit to another. The same text is the same unit, whatever it means.
+    /// Creates the conversion from one unit to another. Identical expressions always convert with a factor of one.
     ///
     /// # Errors
-    /// [`Error::Incommensurable`]; [`Error::InvalidUnit`] for logarithmic, other non-rational and arbitrary units.
+    /// Returns [`Error::Incommensurable`] if the dimensions differ, and [`Error::InvalidUnit`] for nonlinear or
+    /// arbitrary units.
     pub fn new(from: &Unit, to: &Unit) -> Result<Self, Error> {
         if from.text == to.text {
             return Ok(Self { factor: Rational::one(), offset: Rational::zero() });
         }
         for unit in [from, to] {
-            if let Some(Special::NotRational { code, function }) = &unit.meaning.special {
-                let reason = format!("{code} is defined by the function {function}, which has no exact values");
+            if let Some(Special::NotRational { code, function }) = &unit.definition.special {
+                let reason = format!("{code} is defined by the function {function}, which cannot be evaluated exactly");
                 return Err(Error::InvalidUnit { unit: unit.text.clone(), reason });
             }
         }
-        if from.meaning.dimensions != to.meaning.dimensions {
+        if from.definition.dimensions != to.definition.dimensions {
             return Err(Error::Incommensurable { from: from.text.clone(), to: to.text.clone() });
         }
-        if from.meaning.arbitrary != to.meaning.arbitrary {
-            let unit = if from.meaning.arbitrary.is_empty() { to } else { from };
-            let reason = "an arbitrary unit, which converts to nothing but itself".to_owned();
+        if from.definition.arbitrary != to.definition.arbitrary {
+            let unit = if from.definition.arbitrary.is_empty() { to } else { from };
+            let reason = "an arbitrary unit can only be converted to itself".to_owned();
             return Err(Error::InvalidUnit { unit: unit.text.clone(), reason });
         }
-        let inverse = to.meaning.factor.inverse().ok_or(Error::Inexact)?;
+        let inverse = to.definition.factor.inverse().ok_or(Error::Inexact)?;
         Ok(Self {
-            factor: from.meaning.factor.multiply(&inverse)?,
-            offset: from.meaning.offset().subtract(&to.meaning.offset())?.multiply(&inverse)?,
+            factor: from.definition.factor.multiply(&inverse)?,
+            offset: from.definition.offset().subtract(&to.definition.offset())?.multiply(&inverse)?,
         })
     }
 
-    /// In lowest terms: costly once, cheaper ever after.
+    /// Returns the conversion in lowest terms, which is expensive to compute but cheaper to apply.
     #[must_use]
     pub fn reduced(&self) -> Self {
         Self { factor: self.factor.reduced(), offset: self.offset.reduced() }
@@ -107,61 +108,62 @@ impl Conversion {
     /// Converts a number.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] if numbers grow too large.
+    /// Returns [`Error::LimitExceeded`] if the result is too large.
     pub fn apply(&self, number: &Rational) -> Result<Rational, Error> {
         let product = number.multiply(&self.factor)?;
         if self.offset.is_zero() { Ok(product) } else { product.add(&self.offset) }
     }
 
-    /// The way back.
+    /// Returns the inverse conversion.
     ///
     /// # Errors
-    /// [`Error::LimitExceeded`] if numbers grow too large.
+    /// Returns [`Error::LimitExceeded`] if the result is too large.
     pub fn inverted(&self) -> Result<Self, Error> {
         let factor = self.factor.inverse().ok_or(Error::Inexact)?;
         Ok(Self { offset: self.offset.negated().multiply(&factor)?, factor })
     }
 
-    /// Bits of the larger of its numbers.
+    /// Returns the size of the factor or the offset in bits, whichever is larger.
     pub fn bits(&self) -> u64 {
         self.factor.bits().max(self.offset.bits())
     }
 }
 
-/// Converts `number * 10^exponent` from one unit to another, as a multiple of `10^to_exponent`.
+/// Converts `number` from one unit to another and returns it as a multiple of `10^to_exponent`.
 ///
 /// # Errors
-/// Those of [`Unit::parse`] and [`Conversion::new`]; [`Error::Inexact`] if digits are lost and rounding is not allowed.
+/// Returns any error from [`Unit::parse`] or [`Conversion::new`], and [`Error::Inexact`] if rounding is needed but not
+/// allowed.
 pub fn convert(number: &Decimal, from: &str, to: &str, to_exponent: i32, rounding: Rounding) -> Result<BigInt, Error> {
     let conversion = Conversion::new(&Unit::parse(from)?, &Unit::parse(to)?)?;
     conversion.apply(&number.to_rational())?.to_scaled(to_exponent, rounding)
 }
 
-/// What a unit is: `factor` times the product of base units by their exponents, on a scale of its own or not.
+/// A unit in terms of base units: `factor` times a product of base unit powers, optionally on a special scale.
 #[derive(Debug, Clone)]
-pub(super) struct Meaning {
+pub(super) struct UnitDefinition {
     pub(super) factor: Rational,
     pub(super) dimensions: [i32; BASES_COUNT],
-    /// Exponents of arbitrary units.
+    /// The exponent of each arbitrary unit.
     pub(super) arbitrary: BTreeMap<&'static str, i32>,
     pub(super) special: Option<Special>,
 }
 
-/// A scale with a zero, or a curve, of its own.
+/// A scale that has an offset or is nonlinear.
 #[derive(Debug, Clone)]
 pub(super) enum Special {
-    /// The value of zero, in base units.
+    /// A linear scale, with its zero point in base units.
     Offset(Rational),
-    /// A logarithm, a tangent, a root.
+    /// A scale that is defined by a logarithm, tangent or root.
     NotRational {
-        /// The unit.
+        /// The unit's code.
         code: &'static str,
-        /// UCUM's name of the function.
+        /// The UCUM name of the function.
         function: &'static str,
     },
 }
 
-impl Meaning {
+impl UnitDefinition {
     pub(super) fn one() -> Self {
         Self::number(Rational::one())
     }
@@ -171,11 +173,11 @@ impl Meaning {
     }
 
     pub(super) fn base(position: usize) -> Self {
-        let mut meaning = Self::one();
-        if let Some(dimension) = meaning.dimensions.get_mut(position) {
+        let mut definition = Self::one();
+        if let Some(dimension) = definition.dimensions.get_mut(position) {
             *dimension = 1;
         }
-        meaning
+        definition
     }
 
     fn is_number(&self) -> bool {
@@ -189,21 +191,21 @@ impl Meaning {
         }
     }
 
-    /// The same on a scale whose steps are `factor` times as large.
+    /// Returns the unit multiplied by `factor`.
     pub(super) fn scaled(&self, factor: &Rational) -> Result<Self, Error> {
         Ok(Self { factor: self.factor.multiply(factor)?, ..self.clone() })
     }
 
-    pub(super) fn power(&self, exponent: i32) -> Result<Self, Refused> {
+    pub(super) fn power(&self, exponent: i32) -> Result<Self, CombineError> {
         if exponent == 1 {
             return Ok(self.clone());
         }
         if self.special.is_some() {
-            return Err(Refused::Special);
+            return Err(CombineError::Special);
         }
         let count = exponent.unsigned_abs();
         if self.factor.bits().saturating_mul(u64::from(count)) > UNIT_BITS_MAX {
-            return Err(Refused::TooLarge);
+            return Err(CombineError::TooLarge);
         }
         let (numerator, denominator) = (self.factor.numerator().pow(count), self.factor.denominator().pow(count));
         let factor = if exponent < 0 {
@@ -211,40 +213,40 @@ impl Meaning {
         } else {
             Rational::from_parts(numerator, denominator)
         };
-        let mut meaning = Self { factor, ..self.clone() };
-        let all = meaning.dimensions.iter_mut().chain(meaning.arbitrary.values_mut());
+        let mut definition = Self { factor, ..self.clone() };
+        let all = definition.dimensions.iter_mut().chain(definition.arbitrary.values_mut());
         for dimension in all {
             *dimension = in_range(dimension.saturating_mul(exponent))?;
         }
-        meaning.arbitrary.retain(|_, exponent| *exponent != 0);
-        Ok(meaning)
+        definition.arbitrary.retain(|_, exponent| *exponent != 0);
+        Ok(definition)
     }
 
-    pub(super) fn product(&self, other: &Self) -> Result<Self, Refused> {
-        // A number only scales a special unit.
+    pub(super) fn product(&self, other: &Self) -> Result<Self, CombineError> {
+        // A special unit may only be multiplied by a plain number.
         let special = match (&self.special, &other.special) {
             (None, None) => None,
             (Some(special), None) if other.is_number() => Some(special.clone()),
             (None, Some(special)) if self.is_number() => Some(special.clone()),
-            _ => return Err(Refused::Special),
+            _ => return Err(CombineError::Special),
         };
         if self.factor.bits().saturating_add(other.factor.bits()) > UNIT_BITS_MAX {
-            return Err(Refused::TooLarge);
+            return Err(CombineError::TooLarge);
         }
-        let factor = self.factor.multiply(&other.factor).map_err(|_| Refused::TooLarge)?;
-        let mut meaning = Self { factor, special, ..self.clone() };
-        for (dimension, more) in meaning.dimensions.iter_mut().zip(other.dimensions) {
+        let factor = self.factor.multiply(&other.factor).map_err(|_| CombineError::TooLarge)?;
+        let mut definition = Self { factor, special, ..self.clone() };
+        for (dimension, more) in definition.dimensions.iter_mut().zip(other.dimensions) {
             *dimension = in_range(dimension.saturating_add(more))?;
         }
         for (code, more) in &other.arbitrary {
-            let exponent = meaning.arbitrary.entry(code).or_default();
+            let exponent = definition.arbitrary.entry(code).or_default();
             *exponent = in_range(exponent.saturating_add(*more))?;
         }
-        meaning.arbitrary.retain(|_, exponent| *exponent != 0);
-        Ok(meaning)
+        definition.arbitrary.retain(|_, exponent| *exponent != 0);
+        Ok(definition)
     }
 }
 
-fn in_range(exponent: i32) -> Result<i32, Refused> {
-    if exponent.abs() > UNIT_EXPONENT_MAX { Err(Refused::TooLarge) } else { Ok(exponent) }
+fn in_range(exponent: i32) -> Result<i32, CombineError> {
+    if exponent.abs() > UNIT_EXPONENT_MAX { Err(CombineError::TooLarge) } else { Ok(exponent) }
 }

@@ -1,14 +1,15 @@
-//! XML 1.0 documents, as far as machines send them: elements, attributes, text, and the five entities that every document has.
+//! Parses the subset of XML 1.0 that devices use: elements, attributes, text and the five predefined entities.
 //!
-//! As a tree of values a document is an object with its root, and each element
+//! A document becomes an object whose only member is the root element. Elements are converted as follows:
 //!
 //! ```text
-//!  <temperature>21.5</temperature>              its text, without white space around it
+//!  <temperature>21.5</temperature>              "21.5" (the trimmed text)
 //!  <value unit="C">21.5</value>                 {"@unit": "C", "#text": "21.5"}
 //!  <s><v>1</v><v>2</v></s>                      {"v": ["1", "2"]}
 //! ```
 //!
-//! Prefixes of namespaces are left out, and declarations of them. Document types are refused, and with them all other entities.
+//! Namespace prefixes and declarations are dropped. Document type declarations are rejected, which rules out custom
+//! entities.
 mod reader;
 
 pub(crate) use reader::parse;
@@ -16,29 +17,29 @@ pub(crate) use reader::parse;
 use crate::json::Value;
 use std::collections::BTreeMap;
 
-/// An element.
+/// A parsed XML element.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Element {
-    /// Without its prefix.
+    /// The local name, without a namespace prefix.
     pub(crate) name: String,
     pub(crate) attributes: Vec<(String, String)>,
     pub(crate) children: Vec<Element>,
-    /// All of it, without white space around it.
+    /// The element's own text nodes, concatenated and trimmed.
     pub(crate) text: String,
 }
 
 impl Element {
-    /// The first child of a name.
+    /// Returns the first child with the given name.
     pub(crate) fn child(&self, name: &str) -> Option<&Self> {
         self.children.iter().find(|child| child.name == name)
     }
 
-    /// An attribute.
+    /// Returns the value of an attribute.
     pub(crate) fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// The document whose root it is.
+    /// Converts this root element to the value tree of its document.
     pub(crate) fn into_document(self) -> Value {
         Value::Object(BTreeMap::from([(self.name.clone(), self.into_value())]))
     }

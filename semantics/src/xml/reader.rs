@@ -1,39 +1,40 @@
-//! From text to elements, in one pass.
+//! A single-pass XML parser.
 use super::Element;
 use crate::error::Error;
 
-/// Reads a document and gives its root. Elements nest at most `depth_max` times.
+/// Parses a document and returns its root element. Elements may be nested `depth_max` levels deep.
 ///
 /// # Errors
-/// [`Error::MalformedPayload`] with the byte where the text is not well-formed; [`Error::LimitExceeded`] for nesting.
+/// Returns [`Error::MalformedPayload`] if the document is not well-formed, and [`Error::LimitExceeded`] if it is nested
+/// too deeply.
 pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<Element, Error> {
-    let text = std::str::from_utf8(bytes).map_err(|error| Error::payload(error.valid_up_to(), "not UTF-8"))?;
-    let mut reader = Reader { text, at: 0, depth_max };
+    let text = std::str::from_utf8(bytes).map_err(|error| Error::payload(error.valid_up_to(), "invalid UTF-8"))?;
+    let mut reader = XmlReader { text, at: 0, depth_max };
     reader.take("\u{feff}");
-    reader.between()?;
+    reader.skip_misc()?;
     let root = reader.element(0)?;
-    reader.between()?;
-    if reader.rest().is_empty() { Ok(root) } else { Err(reader.error("text after the root element")) }
+    reader.skip_misc()?;
+    if reader.rest().is_empty() { Ok(root) } else { Err(reader.error("trailing content after the root element")) }
 }
 
-struct Reader<'a> {
+struct XmlReader<'a> {
     text: &'a str,
     at: usize,
     depth_max: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> XmlReader<'a> {
     fn element(&mut self, depth: usize) -> Result<Element, Error> {
         if depth >= self.depth_max {
             return Err(Error::limit("nested values", self.depth_max));
         }
         if !self.take("<") {
-            return Err(self.error("an element must stand here"));
+            return Err(self.error("expected an element"));
         }
         let full_name = self.name()?;
         let mut element = Element { name: local(full_name).to_owned(), ..Element::default() };
         loop {
-            self.white_space();
+            self.skip_whitespace();
             if self.take("/>") {
                 return Ok(element);
             }
@@ -41,62 +42,66 @@ impl<'a> Reader<'a> {
                 break;
             }
             let name = self.name()?;
-            self.white_space();
+            self.skip_whitespace();
             if !self.take("=") {
-                return Err(self.error("= must stand here"));
+                return Err(self.error("expected ="));
             }
-            self.white_space();
+            self.skip_whitespace();
             let value = self.quoted()?;
             if name != "xmlns" && !name.starts_with("xmlns:") {
                 element.attributes.push((local(name).to_owned(), value));
             }
         }
         loop {
-            let plain = self.until('<')?;
+            let plain = self.take_until('<')?;
             element.text.push_str(&self.decoded(plain)?);
             if self.take("</") {
                 if self.name()? != full_name {
-                    return Err(self.error("another element ends than the one that is open"));
+                    return Err(self.error("end tag does not match the start tag"));
                 }
-                self.white_space();
+                self.skip_whitespace();
                 element.text = element.text.trim().to_owned();
-                return if self.take(">") { Ok(element) } else { Err(self.error("> must stand here")) };
+                return if self.take(">") { Ok(element) } else { Err(self.error("expected >")) };
             }
             if self.take("<![CDATA[") {
-                element.text.push_str(self.up_to("]]>")?);
-            } else if !self.passed_over()? {
+                element.text.push_str(self.take_through("]]>")?);
+            } else if !self.skip_markup()? {
                 element.children.push(self.element(depth.saturating_add(1))?);
             }
         }
     }
 
-    /// What may stand around the root.
-    fn between(&mut self) -> Result<(), Error> {
+    /// Skips whitespace, comments and processing instructions before or after the root element.
+    fn skip_misc(&mut self) -> Result<(), Error> {
         loop {
-            self.white_space();
-            if !self.passed_over()? {
+            self.skip_whitespace();
+            if !self.skip_markup()? {
                 return Ok(());
             }
         }
     }
 
-    /// A comment or an instruction, which say nothing.
-    fn passed_over(&mut self) -> Result<bool, Error> {
+    /// Skips one comment or processing instruction. Returns whether there was one.
+    fn skip_markup(&mut self) -> Result<bool, Error> {
         if self.take("<!--") {
-            return self.up_to("-->").map(|_| true);
+            return self.take_through("-->").map(|_| true);
         }
         if self.take("<?") {
-            return self.up_to("?>").map(|_| true);
+            return self.take_through("?>").map(|_| true);
         }
-        if self.rest().starts_with("<!") { Err(self.error("document types are not read")) } else { Ok(false) }
+        if self.rest().starts_with("<!") {
+            Err(self.error("document type declarations are not supported"))
+        } else {
+            Ok(false)
+        }
     }
 
     fn name(&mut self) -> Result<&'a str, Error> {
         let rest = self.rest();
-        let end = rest.find(|sign| !is_of_name(sign)).unwrap_or(rest.len());
+        let end = rest.find(|c| !is_name_char(c)).unwrap_or(rest.len());
         let name = rest.get(..end).unwrap_or_default();
         if name.is_empty() || name.starts_with(|first: char| first.is_ascii_digit() || "-.".contains(first)) {
-            return Err(self.error("a name must stand here"));
+            return Err(self.error("expected a name"));
         }
         self.advance(end);
         Ok(name)
@@ -105,43 +110,43 @@ impl<'a> Reader<'a> {
     fn quoted(&mut self) -> Result<String, Error> {
         let quote = if self.take("\"") { "\"" } else { "'" };
         if quote == "'" && !self.take("'") {
-            return Err(self.error("a value stands in quotes"));
+            return Err(self.error("attribute value must be quoted"));
         }
-        let text = self.up_to(quote)?;
-        if text.contains('<') { Err(self.error("< is written &lt;")) } else { self.decoded(text) }
+        let text = self.take_through(quote)?;
+        if text.contains('<') { Err(self.error("< must be escaped as &lt;")) } else { self.decoded(text) }
     }
 
-    /// Text up to a sign that stays.
-    fn until(&mut self, end: char) -> Result<&'a str, Error> {
+    /// Returns the text before `end` and leaves the cursor at `end`.
+    fn take_until(&mut self, end: char) -> Result<&'a str, Error> {
         let rest = self.rest();
-        let at = rest.find(end).ok_or_else(|| self.error("an element is not closed"))?;
+        let at = rest.find(end).ok_or_else(|| self.error("unclosed element"))?;
         self.advance(at);
         Ok(rest.get(..at).unwrap_or_default())
     }
 
-    /// Text up to an end that is passed, too.
-    fn up_to(&mut self, end: &str) -> Result<&'a str, Error> {
+    /// Returns the text before `end` and moves the cursor past `end`.
+    fn take_through(&mut self, end: &str) -> Result<&'a str, Error> {
         let rest = self.rest();
-        let at = rest.find(end).ok_or_else(|| self.error("the document ends early"))?;
+        let at = rest.find(end).ok_or_else(|| self.error("unexpected end of document"))?;
         self.advance(at.saturating_add(end.len()));
         Ok(rest.get(..at).unwrap_or_default())
     }
 
-    /// Text with its entities resolved.
+    /// Resolves the entity references in `text`.
     fn decoded(&self, text: &str) -> Result<String, Error> {
         let mut out = String::with_capacity(text.len());
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('&') {
-            let (entity, behind) = after.split_once(';').ok_or_else(|| self.error("& is written &amp;"))?;
+            let (entity, tail) = after.split_once(';').ok_or_else(|| self.error("& must be escaped as &amp;"))?;
             out.push_str(before);
-            out.push(character(entity).ok_or_else(|| self.error("an unknown entity"))?);
-            rest = behind;
+            out.push(character(entity).ok_or_else(|| self.error("unknown entity"))?);
+            rest = tail;
         }
         out.push_str(rest);
         Ok(out)
     }
 
-    fn white_space(&mut self) {
+    fn skip_whitespace(&mut self) {
         let rest = self.rest();
         self.advance(rest.len().saturating_sub(rest.trim_start_matches([' ', '\t', '\r', '\n']).len()));
     }
@@ -167,10 +172,10 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// NameChar of XML 1.0 (production 4a). A table of its own: what Unicode calls a letter changes with its versions, and so with the
-/// compiler, but all nodes must read the same.
-fn is_of_name(sign: char) -> bool {
-    matches!(sign,
+/// Returns whether `c` is a NameChar of XML 1.0 (production 4a). The ranges are hard-coded, because the standard
+/// library's Unicode tables change between compiler versions and all nodes must agree.
+fn is_name_char(c: char) -> bool {
+    matches!(c,
         'a'..='z' | 'A'..='Z' | '0'..='9' | ':' | '_' | '-' | '.' | '\u{b7}' | '\u{c0}'..='\u{d6}' | '\u{d8}'..='\u{f6}'
         | '\u{f8}'..='\u{37d}' | '\u{37f}'..='\u{1fff}' | '\u{200c}' | '\u{200d}' | '\u{203f}' | '\u{2040}'
         | '\u{2070}'..='\u{218f}' | '\u{2c00}'..='\u{2fef}' | '\u{3001}'..='\u{d7ff}' | '\u{f900}'..='\u{fdcf}'
@@ -181,7 +186,7 @@ fn local(name: &str) -> &str {
     name.rsplit(':').next().unwrap_or(name)
 }
 
-/// What an entity stands for.
+/// Returns the character for a predefined entity or a character reference.
 fn character(entity: &str) -> Option<char> {
     match entity {
         "lt" => Some('<'),
@@ -210,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_attributes_and_text_are_a_tree() {
+    fn converts_elements_attributes_and_text() {
         for (text, expected) in [
             ("<t>21.5</t>", r#"{"t":"21.5"}"#),
             (
@@ -220,7 +225,7 @@ mod tests {
             ("<s xmlns='urn:s' xmlns:b=\"urn:b\"><v>1</v><b:v>2</b:v><w/></s>", r#"{"s":{"v":["1","2"],"w":""}}"#),
             ("<t>&lt;&#176;&#xe9;<![CDATA[<b>&amp;]]>&gt;</t>", r#"{"t":"<°é<b>&amp;>"}"#),
             ("<t a=\"&quot;1&quot;\"/>", r#"{"t":{"@a":"\"1\""}}"#),
-            // Not a letter yet, but part of a name in every version of Unicode.
+            // U+038B is unassigned, but it is a valid name character regardless of the Unicode version.
             ("<größe\u{38b}>1</größe\u{38b}>", "{\"größe\u{38b}\":\"1\"}"),
         ] {
             assert_eq!(read(text).as_deref(), Ok(expected), "{text}");
@@ -228,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_well_formed_is_refused_where_it_shows() {
+    fn errors_include_byte_offset() {
         for (text, at) in [
             ("", 0),
             ("21.5", 0),

@@ -1,27 +1,30 @@
-//! Transactions and receipts, up to [`CHUNK_ENTRIES`] in a record, each found without decoding the others.
+//! Chunk encoding for transactions and receipts.
+//!
+//! A chunk holds up to [`CHUNK_ENTRIES`] entries, each of which can be read without decoding the others.
 //!
 //! ```text
-//! 1 byte     n, number of entries, 1 to 64
-//! n times    be4: where the entry ends, counted from the end of this table
-//! the rest   the entries, one after the other
+//! 1 byte      number of entries n, 1 to 64
+//! n times     be4 end offset of the entry, relative to the end of this table
+//! remainder   the concatenated entries
 //! ```
-//! A receipts record begins with sixteen bytes more: be8 gas used in the block before its first transaction, be8 number
-//! of logs in the block before it.
-use super::Cursor;
+//!
+//! A receipts chunk has a 16-byte prefix: the be8 gas used and the be8 number of logs emitted by earlier transactions
+//! in the block.
+use super::RecordCursor;
 use crate::{Receipt, StorageError, Transaction};
 use alloy_consensus::{Eip658Value, TxType};
 use alloy_eips::eip2718::{Decodable2718, Encodable2718};
 use alloy_primitives::{Address, B256};
 use alloy_rlp::Encodable;
 
-/// Entries in a record: some 8 KiB of plain transfers, about one block of an SST file.
+/// The maximum number of entries per chunk. For plain transfers this is about 8 KiB, or about one SST block.
 pub(crate) const CHUNK_ENTRIES: u32 = 64;
 
 const STATUS_FAILURE: u8 = 0;
 const STATUS_SUCCESS: u8 = 1;
 const STATUS_ROOT: u8 = 2;
 
-/// Puts a record together.
+/// A builder for one chunk.
 #[derive(Default)]
 pub(crate) struct ChunkWriter {
     ends: Vec<u32>,
@@ -29,23 +32,23 @@ pub(crate) struct ChunkWriter {
 }
 
 impl ChunkWriter {
-    /// Adds what `encode` appends.
+    /// Adds an entry consisting of the bytes that `encode` appends.
     pub(crate) fn add(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), StorageError> {
         encode(&mut self.entries);
-        let end = u32::try_from(self.entries.len()).map_err(|_| StorageError::Damaged {
+        let end = u32::try_from(self.entries.len()).map_err(|_| StorageError::Corrupt {
             column: "transactions",
-            reason: format!("{} bytes in {} entries", self.entries.len(), self.ends.len()),
+            reason: format!("chunk too large: {} bytes in {} entries", self.entries.len(), self.ends.len()),
         })?;
         self.ends.push(end);
         Ok(())
     }
 
-    /// The record after `prefix`.
+    /// Returns `prefix` followed by the encoded chunk.
     pub(crate) fn finish(&self, prefix: &[u8]) -> Vec<u8> {
         let mut bytes =
             Vec::with_capacity(size_of_val(&self.ends[..]).saturating_add(self.entries.len()).saturating_add(32));
         bytes.extend_from_slice(prefix);
-        bytes.push(self.ends.len() as u8); // CHUNK_ENTRIES at most
+        bytes.push(self.ends.len() as u8); // At most `CHUNK_ENTRIES`.
         for end in &self.ends {
             bytes.extend_from_slice(&end.to_be_bytes());
         }
@@ -54,7 +57,7 @@ impl ChunkWriter {
     }
 }
 
-/// A record's entries.
+/// Random access to the entries of a chunk.
 pub(crate) struct ChunkReader<'a> {
     column: &'static str,
     ends: &'a [u8],
@@ -62,25 +65,26 @@ pub(crate) struct ChunkReader<'a> {
 }
 
 impl<'a> ChunkReader<'a> {
-    fn new(mut cursor: Cursor<'a>, column: &'static str) -> Result<Self, StorageError> {
+    fn new(mut cursor: RecordCursor<'a>, column: &'static str) -> Result<Self, StorageError> {
         let count = usize::from(cursor.u8()?);
         let ends = cursor.take(count.saturating_mul(4))?;
         let reader = Self { column, ends, entries: cursor.rest() };
         let end = reader.end(reader.len().saturating_sub(1));
         if end != Some(reader.entries.len()) {
-            let reason = format!("{count} entries in {} bytes end at {end:?}", reader.entries.len());
-            return Err(StorageError::Damaged { column, reason });
+            let reason =
+                format!("invalid offset table: {count} entries in {} bytes end at {end:?}", reader.entries.len());
+            return Err(StorageError::Corrupt { column, reason });
         }
         Ok(reader)
     }
 
     pub(crate) fn transactions(bytes: &'a [u8]) -> Result<Self, StorageError> {
-        Self::new(Cursor::new("transactions", bytes), "transactions")
+        Self::new(RecordCursor::new("transactions", bytes), "transactions")
     }
 
-    /// With the gas used and the number of logs before the first entry.
+    /// Opens a receipts chunk. Also returns the gas used and the number of logs before its first entry.
     pub(crate) fn receipts(bytes: &'a [u8]) -> Result<(u64, u64, Self), StorageError> {
-        let mut cursor = Cursor::new("receipts", bytes);
+        let mut cursor = RecordCursor::new("receipts", bytes);
         Ok((cursor.u64()?, cursor.u64()?, Self::new(cursor, "receipts")?))
     }
 
@@ -88,7 +92,7 @@ impl<'a> ChunkReader<'a> {
         self.ends.len() / 4
     }
 
-    /// Entry `index` of this record.
+    /// Returns the entry at `index`.
     pub(crate) fn entry(&self, index: usize) -> Result<&'a [u8], StorageError> {
         let start = match index.checked_sub(1) {
             None => Some(0),
@@ -96,8 +100,8 @@ impl<'a> ChunkReader<'a> {
         };
         let entry = start.zip(self.end(index)).and_then(|(start, end)| self.entries.get(start..end));
         entry.ok_or_else(|| {
-            let reason = format!("entry {index} of {} is outside its record", self.len());
-            StorageError::Damaged { column: self.column, reason }
+            let reason = format!("entry {index} of {} is out of bounds", self.len());
+            StorageError::Corrupt { column: self.column, reason }
         })
     }
 
@@ -108,9 +112,11 @@ impl<'a> ChunkReader<'a> {
     }
 }
 
+/// Encodes a transaction entry.
+///
 /// ```text
-/// 20 bytes   sender
-/// the rest   EIP-2718 encoding
+/// 20 bytes    sender
+/// remainder   EIP-2718 encoding
 /// ```
 pub(crate) fn encode_transaction(sender: &Address, transaction: &Transaction, out: &mut Vec<u8>) {
     out.extend_from_slice(sender.as_slice());
@@ -118,20 +124,22 @@ pub(crate) fn encode_transaction(sender: &Address, transaction: &Transaction, ou
 }
 
 pub(crate) fn decode_transaction(bytes: &[u8]) -> Result<(Transaction, Address), StorageError> {
-    let mut cursor = Cursor::new("transactions", bytes);
+    let mut cursor = RecordCursor::new("transactions", bytes);
     let sender = Address::from(cursor.array()?);
     let mut rest = cursor.rest();
-    let damaged = |reason| StorageError::Damaged { column: "transactions", reason };
-    let transaction = Transaction::decode_2718(&mut rest).map_err(|error| damaged(error.to_string()))?;
-    if rest.is_empty() { Ok((transaction, sender)) } else { Err(damaged(format!("{} bytes too many", rest.len()))) }
+    let corrupt = |reason| StorageError::Corrupt { column: "transactions", reason };
+    let transaction = Transaction::decode_2718(&mut rest).map_err(|error| corrupt(error.to_string()))?;
+    if rest.is_empty() { Ok((transaction, sender)) } else { Err(corrupt(format!("{} trailing bytes", rest.len()))) }
 }
 
+/// Encodes a receipt entry.
+///
 /// ```text
-/// 1 byte     type of the transaction
-/// 1 byte     0: failure, 1: success, 2: a state root follows (before EIP-658)
-/// 32 bytes   state root, if so
-/// be8        gas used in the block up to and with this transaction
-/// the rest   RLP list of the logs
+/// 1 byte      transaction type
+/// 1 byte      status: 0 failure, 1 success, 2 a state root follows (before EIP-658)
+/// 32 bytes    state root, if the status is 2
+/// be8         cumulative gas used in the block, including this transaction
+/// remainder   RLP list of logs
 /// ```
 pub(crate) fn encode_receipt(receipt: &Receipt, out: &mut Vec<u8>) {
     out.push(u8::from(receipt.tx_type));
@@ -148,14 +156,15 @@ pub(crate) fn encode_receipt(receipt: &Receipt, out: &mut Vec<u8>) {
 }
 
 pub(crate) fn decode_receipt(bytes: &[u8]) -> Result<Receipt, StorageError> {
-    let mut cursor = Cursor::new("receipts", bytes);
+    let mut cursor = RecordCursor::new("receipts", bytes);
     let tx_type = cursor.u8()?;
-    let tx_type = TxType::try_from(tx_type).map_err(|_| cursor.damaged(format!("transaction type {tx_type}")))?;
+    let tx_type =
+        TxType::try_from(tx_type).map_err(|_| cursor.corrupt(format!("unknown transaction type {tx_type}")))?;
     let status = match cursor.u8()? {
         STATUS_FAILURE => false.into(),
         STATUS_SUCCESS => true.into(),
         STATUS_ROOT => B256::from(cursor.array()?).into(),
-        other => return Err(cursor.damaged(format!("status {other}"))),
+        other => return Err(cursor.corrupt(format!("unknown status {other}"))),
     };
     let cumulative_gas_used = cursor.u64()?;
     let logs = cursor.rlp()?;
@@ -170,7 +179,7 @@ mod tests {
     use alloy_primitives::{Log, LogData, Signature, U256, hex};
 
     #[test]
-    fn a_receipts_record_has_its_golden_bytes_and_gives_each_entry() {
+    fn receipts_chunk_matches_golden_bytes_and_round_trips() {
         let data = LogData::new_unchecked(vec![B256::repeat_byte(2)], vec![3].into());
         let logs = vec![Log { address: Address::repeat_byte(1), data }];
         let first = Receipt { tx_type: TxType::Eip1559, status: true.into(), cumulative_gas_used: 21_000, logs };
@@ -208,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transactions_record_gives_each_entry_and_no_other() {
+    fn transactions_chunk_round_trips_and_checks_bounds() {
         let signature = Signature::new(U256::from(1), U256::from(2), true);
         let transaction = Transaction::Legacy(Signed::new_unhashed(TxLegacy::default(), signature));
         let sender = Address::repeat_byte(7);
@@ -223,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_whose_table_is_cut_is_damaged() {
+    fn rejects_invalid_offset_table() {
         assert!(ChunkReader::transactions(&[]).is_err());
         assert!(ChunkReader::transactions(&[2, 0, 0, 0, 0]).is_err());
         assert!(ChunkReader::transactions(&[1, 0, 0, 0, 9, 1, 2]).is_err());

@@ -1,14 +1,14 @@
-//! Keys of all columns.
+//! Key encodings for the database columns.
 use crate::{StorageError, columns::Column, content::ContentRef};
 use alloy_primitives::{Address, B256, U256};
 use alloy_trie::Nibbles;
 
-/// be8 block number.
+/// Encodes a be8 block number.
 pub(crate) const fn block_key(number: u64) -> [u8; 8] {
     number.to_be_bytes()
 }
 
-/// be8 block number, be4 number of the chunk in the block.
+/// Encodes a be8 block number followed by a be4 chunk number.
 pub(crate) fn chunk_key(number: u64, chunk: u32) -> [u8; 12] {
     let mut key = [0; 12];
     key[..8].copy_from_slice(&number.to_be_bytes());
@@ -16,7 +16,7 @@ pub(crate) fn chunk_key(number: u64, chunk: u32) -> [u8; 12] {
     key
 }
 
-/// 20 bytes address, 32 bytes slot.
+/// Encodes a 20-byte address followed by a 32-byte slot.
 pub(crate) fn slot_key(address: &Address, slot: &U256) -> [u8; 52] {
     let mut key = [0; 52];
     key[..20].copy_from_slice(address.as_slice());
@@ -27,43 +27,43 @@ pub(crate) fn slot_key(address: &Address, slot: &U256) -> [u8; 52] {
 pub(crate) fn decode_slot_key(key: &[u8]) -> Result<(Address, U256), StorageError> {
     match key.split_at_checked(20) {
         Some((address, slot)) if slot.len() == 32 => Ok((Address::from_slice(address), U256::from_be_slice(slot))),
-        _ => Err(StorageError::Damaged { column: "slots", reason: format!("a key of {} bytes", key.len()) }),
+        _ => Err(StorageError::Corrupt { column: "slots", reason: format!("invalid key length {}", key.len()) }),
     }
 }
 
-/// One byte number of nibbles, then two nibbles a byte, the high one first. The length leads so that no key
-/// is the beginning of another.
+/// Appends a trie path: one byte with the number of nibbles, then two nibbles per byte, high nibble first. The length
+/// comes first so that no key is a prefix of another.
 pub(crate) fn push_path(path: &Nibbles, key: &mut Vec<u8>) {
-    key.push(path.len() as u8); // 64 at most
+    key.push(path.len() as u8); // At most 64.
     key.extend_from_slice(&path.pack());
 }
 
 pub(crate) fn decode_path(column: &'static str, key: &[u8]) -> Result<Nibbles, StorageError> {
-    let damaged = || StorageError::Damaged { column, reason: format!("a path of {} bytes", key.len()) };
-    let (&length, packed) = key.split_first().ok_or_else(damaged)?;
+    let corrupt = || StorageError::Corrupt { column, reason: format!("invalid path length {}", key.len()) };
+    let (&length, packed) = key.split_first().ok_or_else(corrupt)?;
     let length = usize::from(length);
     if length > 64 || packed.len() != length.div_ceil(2) {
-        return Err(damaged());
+        return Err(corrupt());
     }
     let mut path = Nibbles::unpack(packed);
     path.truncate(length);
     Ok(path)
 }
 
-/// Something that blocks change: names a record of the current state, and begins the keys of its history.
+/// The key of a state record. It identifies the current record and is the prefix of the record's history keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StateKey<'a> {
     /// An account.
     Account(&'a Address),
-    /// A slot.
+    /// A storage slot.
     Slot(&'a Address, &'a U256),
-    /// A node of the account trie (`None`) or of the storage trie of keccak(address).
+    /// A node of the account trie (`None`) or of the storage trie with this hashed address.
     Node(Option<&'a B256>, &'a Nibbles),
-    /// A slot that names content.
+    /// A slot's reference to a blob.
     ContentRef(&'a ContentRef),
 }
 
-/// First byte of a history key.
+/// The `KIND_*` tags are the first byte of a history key.
 pub(crate) const KIND_ACCOUNT: u8 = 0;
 pub(crate) const KIND_SLOT: u8 = 1;
 pub(crate) const KIND_ACCOUNT_NODE: u8 = 2;
@@ -71,7 +71,7 @@ pub(crate) const KIND_STORAGE_NODE: u8 = 3;
 pub(crate) const KIND_CONTENT_REF: u8 = 4;
 
 impl StateKey<'_> {
-    /// Where the current record is. Its key is [`Self::with_kind`] without the first byte.
+    /// Returns the column of the current record, whose key is [`Self::with_kind`] without the first byte.
     pub(crate) const fn column(self) -> Column {
         match self {
             Self::Account(_) => Column::Accounts,
@@ -82,12 +82,16 @@ impl StateKey<'_> {
         }
     }
 
+    /// Encodes the key with a leading kind byte. A history key appends a be8 block number to this encoding.
+    ///
     /// ```text
-    /// 1 byte     0: account, 1: slot, 2: node of the account trie, 3: node of a storage trie, 4: slot that names content
-    /// n bytes    key of the record: 20 bytes address | address and 32 bytes slot | path | keccak(address) and path |
-    ///            32 bytes hash, address and slot
+    /// kind                    record key
+    /// 0  account              address (20 bytes)
+    /// 1  slot                 address, slot (32 bytes)
+    /// 2  account trie node    path
+    /// 3  storage trie node    keccak(address), path
+    /// 4  blob reference       hash (32 bytes), address, slot
     /// ```
-    /// A history key has be8 block number after it.
     pub(crate) fn with_kind(self) -> Vec<u8> {
         let mut key = Vec::with_capacity(1 + 32 + 20 + 32 + 8);
         match self {
@@ -119,18 +123,19 @@ impl StateKey<'_> {
     }
 }
 
-/// What a log index entry is about. Topics carry their position.
+/// The `LOG_*` tags are the first byte of a log index key. A topic's tag is `LOG_TOPIC_0` plus its position.
 pub(crate) const LOG_BLOCK: u8 = 0;
 pub(crate) const LOG_ADDRESS: u8 = 1;
 pub(crate) const LOG_TOPIC_0: u8 = 2;
 
-/// A value that logs are found by.
+/// A value by which logs are indexed.
 ///
 /// ```text
 /// 1 byte     0: any log, 1: address, 2 to 5: topic 0 to 3
-/// n bytes    nothing | 20 bytes | 32 bytes
+/// n bytes    empty | 20 bytes | 32 bytes
 /// ```
-/// A log index key has be8 block number after it; its record is empty.
+///
+/// A log index key appends a be8 block number to this encoding, and its value is empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LogKey {
     Any,
@@ -162,7 +167,7 @@ impl LogKey {
     }
 }
 
-/// The smallest key that is greater than all keys with this prefix; `None`: there is none.
+/// Returns the smallest key greater than all keys with this prefix, or `None` if no such key exists.
 pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -180,7 +185,7 @@ mod tests {
     use alloy_primitives::hex;
 
     #[test]
-    fn keys_have_their_golden_bytes() {
+    fn keys_match_golden_bytes() {
         assert_eq!(block_key(0x0102), [0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(chunk_key(1, 2), [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2]);
         let address = Address::repeat_byte(0xaa);
@@ -206,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_of_every_length_come_back_and_none_begins_another() {
+    fn paths_round_trip_and_are_prefix_free() {
         let mut keys = Vec::new();
         for length in 0..=64 {
             let path = Nibbles::from_nibbles(vec![7u8; length]);

@@ -1,21 +1,21 @@
-//! Records of the column `meta`.
+//! Keys and encodings of the markers in the `meta` column.
 //!
-//! | key | record |
+//! | Key | Value |
 //! |---|---|
-//! | `format` | be4 format version |
-//! | `genesis` | 32 bytes genesis hash; written last, so its absence marks a directory whose creation was interrupted |
-//! | `head` | be8 number, 32 bytes hash of the newest block |
-//! | `state` | be8 number of the block whose state the flat tables and tries hold |
-//! | `first_state` | be8 number of the first block whose state can be read |
-//! | `first_block` | be8 number of the first block after the genesis that is kept whole; absent: all are |
-//! | `restore` | 32 bytes hash of the block whose state is being put together; such a directory has no `genesis` |
-//! | `piece` and a hash 32 | nothing; what has this hash is there: see [`crate::Restore::note`] |
-//! | `part` and a place | 32 bytes root of the trie that lacks a part at this place, see [`crate::Restore`] |
-//! | `observed` | be8 number of the next block that the canonical index lacks; absent: there is no index |
-//! | `first_observed` | be8 number of the first block whose observations are kept |
-//! | `content_mark` | 32 bytes hash of the content that the next look begins with; absent: it looks at all content |
-//! | `sought_content` | 32 bytes hash of content that was missed, and that no reference names: see [`crate::Restore`] |
-use super::Cursor;
+//! | `format` | The be4 format version. |
+//! | `genesis` | The 32-byte genesis hash. It is written last, so it is absent if initialization was interrupted. |
+//! | `head` | The be8 number and 32-byte hash of the latest block. |
+//! | `state` | The be8 number of the block whose state the flat tables and tries hold. |
+//! | `first_state` | The be8 number of the first block whose state can be read. |
+//! | `first_block` | The be8 number of the first fully retained block after genesis. Absent if all are retained. |
+//! | `restore` | The 32-byte hash of the block whose state is being restored. `genesis` is absent until done. |
+//! | `piece`, 32-byte hash | Empty. The snapshot piece has been applied; see [`crate::Restore::mark_piece`]. |
+//! | `part`, position | The 32-byte root of a trie that lacks the part at this position; see [`crate::Restore`]. |
+//! | `observed` | The be8 number of the next block to add to the observation index. Absent if there is no index. |
+//! | `first_observed` | The be8 number of the first block whose observations are retained. |
+//! | `content_mark` | The 32-byte blob hash at which the next scrub resumes. If absent, all blobs are scrubbed. |
+//! | `sought_content` | The 32-byte hash of a missing blob without a reference record; see [`crate::Restore`]. |
+use super::RecordCursor;
 use crate::StorageError;
 use alloy_primitives::B256;
 
@@ -41,28 +41,28 @@ pub(crate) fn encode_head(number: u64, hash: &B256) -> [u8; 40] {
 }
 
 pub(crate) fn decode_head(bytes: &[u8]) -> Result<(u64, B256), StorageError> {
-    let mut cursor = Cursor::new("meta", bytes);
+    let mut cursor = RecordCursor::new("meta", bytes);
     let head = (cursor.u64()?, B256::from(cursor.array()?));
     cursor.end()?;
     Ok(head)
 }
 
 pub(crate) fn decode_u64(bytes: &[u8]) -> Result<u64, StorageError> {
-    let mut cursor = Cursor::new("meta", bytes);
+    let mut cursor = RecordCursor::new("meta", bytes);
     let number = cursor.u64()?;
     cursor.end()?;
     Ok(number)
 }
 
 pub(crate) fn decode_u32(bytes: &[u8]) -> Result<u32, StorageError> {
-    let mut cursor = Cursor::new("meta", bytes);
+    let mut cursor = RecordCursor::new("meta", bytes);
     let number = cursor.u32()?;
     cursor.end()?;
     Ok(number)
 }
 
 pub(crate) fn decode_hash(bytes: &[u8]) -> Result<B256, StorageError> {
-    let mut cursor = Cursor::new("meta", bytes);
+    let mut cursor = RecordCursor::new("meta", bytes);
     let hash = B256::from(cursor.array()?);
     cursor.end()?;
     Ok(hash)
@@ -74,7 +74,7 @@ mod tests {
     use alloy_primitives::hex;
 
     #[test]
-    fn the_head_has_its_golden_bytes() {
+    fn head_matches_golden_bytes() {
         let bytes = encode_head(3, &B256::repeat_byte(0xab));
         assert_eq!(hex::encode(bytes), format!("0000000000000003{}", "ab".repeat(32)));
         assert_eq!(decode_head(&bytes).unwrap(), (3, B256::repeat_byte(0xab)));

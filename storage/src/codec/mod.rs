@@ -1,6 +1,6 @@
-//! How records look on disk. Every layout belongs to [`FORMAT_VERSION`]: who changes one, raises it.
+//! On-disk encodings of keys and records. Any change to a layout requires incrementing [`FORMAT_VERSION`].
 //!
-//! Numbers are big-endian so that keys sort by them. "be8" is such a number of eight bytes.
+//! Integers are big-endian so that keys sort numerically. In the layouts, `be8` is an eight-byte big-endian integer.
 pub(crate) mod account;
 pub(crate) mod block;
 pub(crate) mod chunk;
@@ -10,36 +10,37 @@ pub(crate) mod observation;
 
 use crate::StorageError;
 
-/// Version of everything that this crate writes.
+/// The version of the on-disk format.
 ///
-/// 1: the first.
-/// 2: adds the columns `certificates`, `validator_changes` and `evidence`; a directory of format 1 becomes one of format 2
-/// when it is opened for writing.
-/// 3: adds the columns `observations`, `observation_index`, `bindings`, `content` and `content_refs`; a directory of an older
-/// format becomes one of format 3 when it is opened for writing. What precompiles kept before stays among the code.
+/// 1. The initial format.
+/// 2. Adds the columns `certificates`, `validator_changes` and `evidence`.
+/// 3. Adds the columns `observations`, `observation_index`, `bindings`, `content` and `content_refs`. Blobs that were
+///    stored earlier remain in the `code` column.
+///
+/// An older directory is upgraded when it is opened for writing.
 pub const FORMAT_VERSION: u32 = 3;
 
-/// Takes a record apart, front to back.
-pub(crate) struct Cursor<'a> {
+/// A sequential decoder for one record.
+pub(crate) struct RecordCursor<'a> {
     column: &'static str,
     rest: &'a [u8],
 }
 
-impl<'a> Cursor<'a> {
+impl<'a> RecordCursor<'a> {
     pub(crate) const fn new(column: &'static str, bytes: &'a [u8]) -> Self {
         Self { column, rest: bytes }
     }
 
-    /// The next `count` bytes.
+    /// Reads the next `count` bytes.
     pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], StorageError> {
         let Some((taken, rest)) = self.rest.split_at_checked(count) else {
-            return Err(self.damaged(format!("{count} bytes expected, {} left", self.rest.len())));
+            return Err(self.corrupt(format!("expected {count} bytes, found {}", self.rest.len())));
         };
         self.rest = rest;
         Ok(taken)
     }
 
-    /// The next `N` bytes.
+    /// Reads the next `N` bytes.
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], StorageError> {
         let mut array = [0; N];
         array.copy_from_slice(self.take(N)?);
@@ -56,30 +57,30 @@ impl<'a> Cursor<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// The next RLP item.
+    /// Decodes the next RLP item.
     pub(crate) fn rlp<T: alloy_rlp::Decodable>(&mut self) -> Result<T, StorageError> {
-        T::decode(&mut self.rest).map_err(|error| self.damaged(format!("RLP: {error}")))
+        T::decode(&mut self.rest).map_err(|error| self.corrupt(format!("RLP: {error}")))
     }
 
-    /// All that is left.
+    /// Returns the remaining bytes.
     pub(crate) fn rest(self) -> &'a [u8] {
         self.rest
     }
 
-    /// Nothing may be left.
+    /// Checks that no bytes remain.
     pub(crate) fn end(self) -> Result<(), StorageError> {
         match self.rest.len() {
             0 => Ok(()),
-            left => Err(self.damaged(format!("{left} bytes too many"))),
+            left => Err(self.corrupt(format!("{left} trailing bytes"))),
         }
     }
 
-    pub(crate) fn damaged(&self, reason: String) -> StorageError {
-        StorageError::Damaged { column: self.column, reason }
+    pub(crate) fn corrupt(&self, reason: String) -> StorageError {
+        StorageError::Corrupt { column: self.column, reason }
     }
 }
 
-/// A number without its leading zeros.
+/// Strips the leading zeros from a big-endian integer.
 pub(crate) fn trim_zeros(bytes: &[u8]) -> &[u8] {
     let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
     bytes.get(zeros..).unwrap_or_default()

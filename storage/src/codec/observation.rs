@@ -1,42 +1,43 @@
-//! Records and keys of the canonical index.
+//! Keys and records of the observation index.
 //!
 //! ```text
-//! observations        be8 block, be4 ordinal                          record
-//! observation_index   1 byte kind, value 32, be8 block, be4 ordinal   nothing
-//! bindings            contract 20, key 32, be8 block, be4 log         mapping 32; zeros: none from here on
+//! column              key                                              value
+//! observations        be8 block, be4 ordinal                           observation record
+//! observation_index   1 byte kind, value 32, be8 block, be4 ordinal    empty
+//! bindings            contract 20, key 32, be8 block, be4 log index    mapping ID 32 (zero removes the binding)
 //!
-//! kind of an index key: 0 subject, 1 source, 2 property
+//! index key kinds: 0 subject, 1 source, 2 property
 //!
-//! record of an observation:
-//! 1 byte     origin: 0 observed, 1 event, 2 call, 3 translation
-//! be4        position of the transaction in the block
-//! be4        position of the log among those of the block; ff ff ff ff: no log
-//! 32 bytes   source
-//! 32 bytes   mapping
-//! 32 bytes   subject
-//! 32 bytes   property
-//! 1 byte     kind of value: 0 number, 1 text, 2 truth value, 3 bytes, 4 position
-//! 32 bytes   number, two's complement
-//! 1 byte     exponent, two's complement
-//! be8        time, unix milliseconds
-//! be2        n, bytes of the unit
-//! n bytes    unit
-//! the rest   text or bytes
+//! observation record:
+//! 1 byte      origin: 0 observed, 1 event, 2 call, 3 translation
+//! be4         transaction index in the block
+//! be4         log index in the block, or ff ff ff ff if there is no log
+//! 32 bytes    source
+//! 32 bytes    mapping ID
+//! 32 bytes    subject
+//! 32 bytes    property
+//! 1 byte      value kind: 0 number, 1 string, 2 boolean, 3 bytes, 4 position
+//! 32 bytes    number, two's complement
+//! 1 byte      exponent, two's complement
+//! be8         time, Unix milliseconds
+//! be2         unit length n
+//! n bytes     unit
+//! remainder   string or bytes
 //! ```
-use super::Cursor;
+use super::RecordCursor;
 use crate::{
     StorageError,
     columns::Column,
-    observations::{ObservationPosition, ObservationRecord, Origin},
+    observations::{ObservationOrigin, ObservationPosition, ObservationRecord},
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 
-/// What stands in a record for "no log".
+/// The log index that encodes the absence of a log.
 const NO_LOG: u32 = u32::MAX;
-/// Bytes of a record without unit and data.
+/// The size of a record without its unit and data.
 const FIXED_BYTES: usize = 1 + 4 + 4 + 4 * 32 + 1 + 32 + 1 + 8 + 2;
 
-/// A value that observations are found by.
+/// A value by which observations are indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ObservationKey {
     Subject(B256),
@@ -45,8 +46,8 @@ pub(crate) enum ObservationKey {
 }
 
 impl ObservationKey {
-    /// Those of an observation.
-    pub(crate) const fn of(record: &ObservationRecord) -> [Self; 3] {
+    /// Returns the index keys of an observation.
+    pub(crate) const fn for_record(record: &ObservationRecord) -> [Self; 3] {
         [Self::Subject(record.subject), Self::Source(record.source), Self::Property(record.property)]
     }
 
@@ -69,20 +70,21 @@ impl ObservationKey {
     }
 }
 
-/// be8 block, be4 ordinal.
+/// Encodes a be8 block number followed by a be4 ordinal.
 pub(crate) fn position_key(position: ObservationPosition) -> [u8; 12] {
     super::key::chunk_key(position.block, position.ordinal)
 }
 
-/// The position at the end of a key.
+/// Decodes the position at the end of a key.
 pub(crate) fn decode_position(column: Column, key: &[u8]) -> Result<ObservationPosition, StorageError> {
-    let damaged = || StorageError::Damaged { column: column.name(), reason: format!("a key of {} bytes", key.len()) };
-    let start = key.len().checked_sub(12).ok_or_else(damaged)?;
-    let mut cursor = Cursor::new(column.name(), key.get(start..).unwrap_or_default());
+    let corrupt =
+        || StorageError::Corrupt { column: column.name(), reason: format!("invalid key length {}", key.len()) };
+    let start = key.len().checked_sub(12).ok_or_else(corrupt)?;
+    let mut cursor = RecordCursor::new(column.name(), key.get(start..).unwrap_or_default());
     Ok(ObservationPosition { block: cursor.u64()?, ordinal: cursor.u32()? })
 }
 
-/// contract 20, key 32, be8 block, be4 log.
+/// Encodes a 20-byte contract address, a 32-byte key, a be8 block number and a be4 log index.
 pub(crate) fn binding_key(contract: &Address, key: &B256, block: u64, log: u32) -> [u8; 64] {
     let mut bytes = [0; 64];
     bytes[..20].copy_from_slice(contract.as_slice());
@@ -93,9 +95,9 @@ pub(crate) fn binding_key(contract: &Address, key: &B256, block: u64, log: u32) 
 
 pub(crate) fn encode_observation(record: &ObservationRecord) -> Result<Vec<u8>, StorageError> {
     let mut bytes = Vec::with_capacity(FIXED_BYTES.saturating_add(record.unit.len()).saturating_add(record.data.len()));
-    let unit_bytes = u16::try_from(record.unit.len()).map_err(|_| StorageError::Damaged {
+    let unit_bytes = u16::try_from(record.unit.len()).map_err(|_| StorageError::Corrupt {
         column: Column::Observations.name(),
-        reason: format!("a unit of {} bytes", record.unit.len()),
+        reason: format!("unit too long: {} bytes", record.unit.len()),
     })?;
     bytes.push(record.origin as u8);
     bytes.extend_from_slice(&record.transaction.to_be_bytes());
@@ -114,10 +116,10 @@ pub(crate) fn encode_observation(record: &ObservationRecord) -> Result<Vec<u8>, 
 }
 
 pub(crate) fn decode_observation(bytes: &[u8]) -> Result<ObservationRecord, StorageError> {
-    let mut cursor = Cursor::new(Column::Observations.name(), bytes);
+    let mut cursor = RecordCursor::new(Column::Observations.name(), bytes);
     let number = cursor.u8()?;
-    let origin = Origin::ALL.get(usize::from(number)).copied();
-    let origin = origin.ok_or_else(|| cursor.damaged(format!("origin {number}")))?;
+    let origin = ObservationOrigin::ALL.get(usize::from(number)).copied();
+    let origin = origin.ok_or_else(|| cursor.corrupt(format!("unknown origin {number}")))?;
     let transaction = cursor.u32()?;
     let log = Some(cursor.u32()?).filter(|log| *log != NO_LOG);
     let [source, mapping_id, subject, property] = [cursor.array()?, cursor.array()?, cursor.array()?, cursor.array()?];
@@ -127,7 +129,7 @@ pub(crate) fn decode_observation(bytes: &[u8]) -> Result<ObservationRecord, Stor
     let time_ms = cursor.u64()?;
     let unit_bytes = u16::from_be_bytes(cursor.array()?);
     let unit = String::from_utf8(cursor.take(usize::from(unit_bytes))?.to_vec());
-    let unit = unit.map_err(|_| cursor.damaged("a unit that is no text".into()))?;
+    let unit = unit.map_err(|_| cursor.corrupt("the unit is not valid UTF-8".into()))?;
     Ok(ObservationRecord {
         origin,
         transaction,
@@ -152,7 +154,7 @@ mod tests {
 
     fn record() -> ObservationRecord {
         ObservationRecord {
-            origin: Origin::Event,
+            origin: ObservationOrigin::Event,
             transaction: 2,
             log: Some(5),
             source: B256::repeat_byte(0xa1),
@@ -169,20 +171,20 @@ mod tests {
     }
 
     #[test]
-    fn observations_have_their_golden_bytes() {
+    fn observations_match_golden_bytes() {
         let words: String = ["a1", "a2", "a3", "a4"].map(|byte| byte.repeat(32)).concat();
         let golden = format!("010000000200000005{words}00{}fe0000000000000102000343656c0708", "ff".repeat(32));
         let bytes = encode_observation(&record()).unwrap();
         assert_eq!(hex::encode(&bytes), golden);
         assert_eq!(decode_observation(&bytes).unwrap(), record());
-        let call = ObservationRecord { origin: Origin::Call, log: None, unit: String::new(), ..record() };
+        let call = ObservationRecord { origin: ObservationOrigin::Call, log: None, unit: String::new(), ..record() };
         let bytes = encode_observation(&call).unwrap();
         assert!(hex::encode(&bytes).starts_with("0200000002ffffffffa1"));
         assert_eq!(decode_observation(&bytes).unwrap(), call);
     }
 
     #[test]
-    fn keys_have_their_golden_bytes() {
+    fn keys_match_golden_bytes() {
         let position = ObservationPosition { block: 0x0102, ordinal: 3 };
         assert_eq!(hex::encode(position_key(position)), "000000000000010200000003");
         assert_eq!(decode_position(Column::Observations, &position_key(position)).unwrap(), position);
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_records_are_named() {
+    fn rejects_corrupt_records() {
         let bytes = encode_observation(&record()).unwrap();
         for length in 0..FIXED_BYTES {
             assert!(decode_observation(&bytes[..length]).is_err(), "{length} bytes");
@@ -214,6 +216,6 @@ mod tests {
         assert!(decode_observation(&wrong).unwrap_err().to_string().contains("origin 9"));
         let mut wrong = bytes;
         wrong[FIXED_BYTES] = 0xff;
-        assert!(decode_observation(&wrong).unwrap_err().to_string().contains("no text"));
+        assert!(decode_observation(&wrong).unwrap_err().to_string().contains("not valid UTF-8"));
     }
 }

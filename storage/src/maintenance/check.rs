@@ -1,10 +1,12 @@
-//! Proves that a data directory is whole, or names what is not.
+//! Verifies the integrity of a data directory and reports any problems.
 //!
-//! 1. Blocks, from the first that is kept: every header hashes to its hash, names its parent, and adds up its difficulty; the bodies looked at
-//!    have the roots that their headers commit to, and their transactions are found by hash.
-//! 2. Tries: every stored node is what its parent names, from the state root and the storage roots on, and none is left over.
-//! 3. Flat tables: they have the accounts and slots that the tries have, and every code is there.
-//! 4. Content: it hashes to its name, something names it, what is named is there, and every reference is its slot's value.
+//! 1. Blocks, from the first retained one: each header matches its hash, parent and total difficulty. Each sampled body
+//!    matches the roots in its header, and its transactions can be looked up by hash.
+//! 2. Tries: each stored node matches the hash in its parent, starting from the state root and the storage roots, and
+//!    there are no orphaned nodes.
+//! 3. Flat tables: they hold the same accounts and slots as the tries, and all contract code is present.
+//! 4. Blobs: each blob matches its hash and is referenced, each referenced blob is present, and each reference matches
+//!    its slot's value.
 use super::{content, stats::keys_estimate};
 use crate::{
     Account, Storage, StorageError,
@@ -30,51 +32,51 @@ use alloy_consensus::{
 use alloy_primitives::{Address, B256, Keccak256, U256, keccak256, map::B256Set};
 use alloy_trie::EMPTY_ROOT_HASH;
 
-/// Blocks or accounts between two reports of progress.
+/// The number of blocks or accounts between progress reports.
 const PROGRESS_STEP: u64 = 1024;
-/// Problems that are named; a damaged directory may have millions.
+/// The maximum number of problems to report. A corrupt directory can have millions.
 pub(super) const PROBLEMS_MAX: usize = 100;
 
-/// What is being checked.
+/// A stage of the integrity check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckStage {
-    /// Headers and bodies; counted in blocks.
+    /// Headers and bodies. Progress is counted in blocks.
     Blocks,
-    /// Flat accounts, slots and code; counted in accounts.
+    /// Flat accounts, slots and code. Progress is counted in accounts.
     Accounts,
-    /// Nodes of the account trie; counted in accounts.
+    /// Account trie nodes. Progress is counted in accounts.
     Trie,
 }
 
-/// How far a check is.
+/// The progress of an integrity check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CheckProgress {
-    /// What is being checked.
+    /// The current stage.
     pub stage: CheckStage,
-    /// Checked so far.
+    /// The number of items checked so far.
     pub done: u64,
-    /// To check in all; an estimate for accounts.
+    /// The total number of items in this stage. For accounts, it is an estimate.
     pub total: u64,
 }
 
-/// What a check has found.
+/// The result of an integrity check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckReport {
-    /// Headers checked.
+    /// The number of headers checked.
     pub headers: u64,
-    /// Of these, blocks checked with body and receipts.
+    /// The number of blocks whose body and receipts were also checked.
     pub bodies: u64,
-    /// Accounts checked.
+    /// The number of accounts checked.
     pub accounts: u64,
-    /// Slots checked.
+    /// The number of slots checked.
     pub slots: u64,
-    /// Trie nodes checked.
+    /// The number of trie nodes checked.
     pub nodes: u64,
-    /// Long values of precompiles checked.
+    /// The number of blobs checked.
     pub content: u64,
-    /// Their bytes.
+    /// The total size of the checked blobs, in bytes.
     pub content_bytes: u64,
-    /// What is wrong; empty: the directory is whole. The first hundred.
+    /// The first 100 problems found. The list is empty if the directory is intact.
     pub problems: Vec<String>,
 }
 
@@ -85,11 +87,11 @@ impl CheckReport {
         }
     }
 
-    /// Damage becomes a problem; other errors end the check.
-    fn note<T>(&mut self, result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
+    /// Records a corruption error as a problem. Other errors abort the check.
+    fn record_corruption<T>(&mut self, result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
         match result {
             Ok(value) => Ok(Some(value)),
-            Err(error @ StorageError::Damaged { .. }) => {
+            Err(error @ StorageError::Corrupt { .. }) => {
                 self.problem(error.to_string());
                 Ok(None)
             }
@@ -99,35 +101,36 @@ impl CheckReport {
 }
 
 impl Storage {
-    /// Checks the directory; see the module's text. Every header is checked, and the body of every `body_every`-th block
-    /// (1: all) and of the head. No block is committed meanwhile.
+    /// Verifies the blocks, tries, flat state and blobs. Commits are blocked while the check runs.
+    ///
+    /// Every header is checked. Bodies are checked for every `body_every`-th block and for the head.
     ///
     /// # Errors
-    /// The database cannot be read. What is damaged is in the report instead.
+    /// Returns an error if the database cannot be read. Corruption is listed in the report instead.
     pub fn check(&self, body_every: u64, progress: &mut dyn FnMut(CheckProgress)) -> Result<CheckReport, StorageError> {
         let store = &**self.store();
         let _committing = store.committing.lock();
         if !store.database.is_read_only() {
             store.queue.wait_until_empty(store)?;
         }
-        let mut check = Check { store, database: &store.database, report: CheckReport::default(), progress };
+        let mut check = IntegrityCheck { store, database: &store.database, report: CheckReport::default(), progress };
         check.blocks(body_every.max(1))?;
         check.state()?;
         let checked = content::check(check.database, &mut check.report);
-        check.report.note(checked)?;
+        check.report.record_corruption(checked)?;
         Ok(check.report)
     }
 }
 
-struct Check<'a> {
+struct IntegrityCheck<'a> {
     store: &'a Store,
     database: &'a Database,
     report: CheckReport,
     progress: &'a mut dyn FnMut(CheckProgress),
 }
 
-impl Check<'_> {
-    fn step(&mut self, stage: CheckStage, done: u64, total: u64) {
+impl IntegrityCheck<'_> {
+    fn report_progress(&mut self, stage: CheckStage, done: u64, total: u64) {
         if done.is_multiple_of(PROGRESS_STEP) || done == total {
             (self.progress)(CheckProgress { stage, done, total });
         }
@@ -136,7 +139,7 @@ impl Check<'_> {
     fn blocks(&mut self, body_every: u64) -> Result<(), StorageError> {
         let head = self.store.tip().head.number();
         let mut parent = None;
-        // Of the blocks between the genesis and the first that is kept there are some headers at most.
+        // Skip the blocks between genesis and the first retained block, which have at most a header.
         let first = self.store.first_block();
         let genesis = (first > 0).then_some(0);
         for number in genesis.into_iter().chain(first..=head) {
@@ -146,10 +149,10 @@ impl Check<'_> {
             let header = self.header(number, parent)?;
             if header.is_some() && (number.is_multiple_of(body_every) || number == head) {
                 let checked = self.body(number);
-                self.report.note(checked)?;
+                self.report.record_corruption(checked)?;
             }
             parent = header;
-            self.step(CheckStage::Blocks, number, head);
+            self.report_progress(CheckStage::Blocks, number, head);
         }
         Ok(())
     }
@@ -160,25 +163,26 @@ impl Check<'_> {
         parent: Option<(B256, U256, Header)>,
     ) -> Result<Option<(B256, U256, Header)>, StorageError> {
         let Some(record) = self.database.get(Column::Headers, &block_key(number))? else {
-            self.report.problem(format!("block {number}: no header"));
+            self.report.problem(format!("block {number}: missing header"));
             return Ok(None);
         };
-        let Some((hash, total_difficulty, header)) = self.report.note(decode_header(&record))? else {
+        let Some((hash, total_difficulty, header)) = self.report.record_corruption(decode_header(&record))? else {
             return Ok(None);
         };
         count(&mut self.report.headers, 1);
         if header.hash_slow() != hash || header.number != number {
-            self.report.problem(format!("block {number}: the header is not that of {hash}"));
+            self.report.problem(format!("block {number}: the header does not match its hash {hash}"));
         }
         if number == 0 || parent.is_some() {
             self.validators(parent.as_ref().map(|(_, _, parent)| parent), &header)?;
         }
         if let Some((parent_hash, parent_difficulty, _)) = parent {
             if header.parent_hash != parent_hash {
-                self.report.problem(format!("block {number}: its parent is {}, not {parent_hash}", header.parent_hash));
+                self.report
+                    .problem(format!("block {number}: parent hash is {}, expected {parent_hash}", header.parent_hash));
             }
             if total_difficulty != parent_difficulty.wrapping_add(header.difficulty) {
-                self.report.problem(format!("block {number}: the total difficulty {total_difficulty} does not add up"));
+                self.report.problem(format!("block {number}: incorrect total difficulty {total_difficulty}"));
             }
         }
         let numbered = self.database.get(Column::BlockNumbers, hash.as_slice())?;
@@ -188,7 +192,7 @@ impl Check<'_> {
         Ok(Some((hash, total_difficulty, header)))
     }
 
-    /// Where a header names another set than its parent, and only there, that set must be stored.
+    /// Checks that a validator set is stored for exactly those headers whose set differs from their parent's.
     fn validators(&mut self, parent: Option<&Header>, header: &Header) -> Result<(), StorageError> {
         let number = header.number;
         if !self.store.has_validators {
@@ -198,9 +202,10 @@ impl Check<'_> {
         let changes = parent.is_some_and(|parent| parent.extra_data != header.extra_data);
         let expected = changes.then_some(&header.extra_data[..]);
         if stored.as_ref().map(|hash| &hash[..]) != expected {
-            let named = &header.extra_data;
+            let set_hash = &header.extra_data;
             self.report.problem(format!(
-                "block {number}: the validator set that it names, {named}, is not recorded as it should be: run `pervade db reindex`"
+                "block {number}: the stored validator change does not match the header's set {set_hash}; run \
+                 `pervade datadir reindex`"
             ));
         }
         Ok(())
@@ -221,8 +226,8 @@ impl Check<'_> {
             ("logs", logs_bloom(&receipts) == header.logs_bloom),
             ("gas", number == 0 || gas_used == header.gas_used),
         ];
-        for (what, _) in equal.iter().filter(|(_, equal)| !equal) {
-            self.report.problem(format!("block {number}: its {what} are not those that the header names"));
+        for (field, _) in equal.iter().filter(|(_, equal)| !equal) {
+            self.report.problem(format!("block {number}: the header does not match the {field}"));
         }
         for (transaction, index) in body.transactions.iter().zip(0u32..) {
             let record = self.database.get(Column::TransactionLookup, transaction.tx_hash().as_slice())?;
@@ -238,12 +243,12 @@ impl Check<'_> {
 
     fn state(&mut self) -> Result<(), StorageError> {
         let Some(number) = self.database.get(Column::Meta, crate::codec::meta::STATE)? else {
-            self.report.problem("the marker of the state is missing".into());
+            self.report.problem("the state marker is missing".into());
             return Ok(());
         };
         let number = decode_u64(&number)?;
         let Some(record) = self.database.get(Column::Headers, &block_key(number))? else { return Ok(()) };
-        let Some((_, _, header)) = self.report.note(decode_header(&record))? else { return Ok(()) };
+        let Some((_, _, header)) = self.report.record_corruption(decode_header(&record))? else { return Ok(()) };
 
         let total = keys_estimate(self.database, Column::Accounts)?;
         let (accounts, storage_nodes) = self.accounts(total)?;
@@ -251,21 +256,23 @@ impl Check<'_> {
         for (column, walked) in [(Column::AccountTrie, account_nodes), (Column::StorageTrie, storage_nodes)] {
             let stored = count_records(self.database, column)?;
             if stored != walked {
-                self.report.problem(format!("{}: {stored} nodes are stored, {walked} are in use", column.name()));
+                self.report
+                    .problem(format!("{}: {stored} nodes are stored, but {walked} are reachable", column.name()));
             }
         }
         Ok(())
     }
 
-    /// Slots, code and storage trie of every account. Answers the accounts, and how many storage nodes are in use.
-    fn accounts(&mut self, total: u64) -> Result<(Leaves, u64), StorageError> {
+    /// Checks the slots, code and storage trie of every account. Returns a digest of the accounts and the number of
+    /// reachable storage nodes.
+    fn accounts(&mut self, total: u64) -> Result<(LeafDigest, u64), StorageError> {
         let database = self.database;
-        let (mut accounts, mut nodes, mut slots) = (Leaves::default(), 0u64, 0u64);
+        let (mut accounts, mut nodes, mut slots) = (LeafDigest::default(), 0u64, 0u64);
         let mut codes = B256Set::default();
         database.for_each(Column::Accounts, &[], |key, record| {
             count(&mut self.report.accounts, 1);
-            self.step(CheckStage::Accounts, self.report.accounts, total);
-            let Some(account) = self.report.note(decode_account(record))? else { return Ok(true) };
+            self.report_progress(CheckStage::Accounts, self.report.accounts, total);
+            let Some(account) = self.report.record_corruption(decode_account(record))? else { return Ok(true) };
             accounts.add(keccak256(key).as_slice(), &account_leaf(&account));
             let address = Address::try_from(key).unwrap_or_default();
             self.code(&address, &account, &mut codes)?;
@@ -273,7 +280,7 @@ impl Check<'_> {
                 return Ok(true);
             }
             let checked = self.storage(&address, account.storage_root);
-            if let Some((account_slots, account_nodes)) = self.report.note(checked)? {
+            if let Some((account_slots, account_nodes)) = self.report.record_corruption(checked)? {
                 count(&mut slots, account_slots);
                 count(&mut nodes, account_nodes);
             }
@@ -281,7 +288,7 @@ impl Check<'_> {
         })?;
         let stored = count_records(database, Column::Slots)?;
         if stored != slots {
-            self.report.problem(format!("slots: {stored} are stored, {slots} belong to an account with storage"));
+            self.report.problem(format!("slots: {stored} are stored, but {slots} belong to accounts with storage"));
         }
         self.report.slots = slots;
         count(&mut self.report.nodes, nodes);
@@ -295,59 +302,59 @@ impl Check<'_> {
         }
         let code = self.database.get(Column::Code, hash.as_slice())?;
         if code.is_none_or(|code| keccak256(&*code) != hash) {
-            self.report.problem(format!("account {address}: its code {hash} is missing or damaged"));
+            self.report.problem(format!("account {address}: its code {hash} is missing or corrupt"));
         }
         Ok(())
     }
 
-    /// Numbers of slots and nodes.
+    /// Checks an account's storage, and returns the number of slots and of trie nodes.
     fn storage(&mut self, address: &Address, root: B256) -> Result<(u64, u64), StorageError> {
-        let mut slots = Leaves::default();
+        let mut slots = LeafDigest::default();
         self.database.for_each(Column::Slots, address.as_slice(), |key, record| {
             let (_, slot) = decode_slot_key(key)?;
             slots.add(keccak256(B256::from(slot)).as_slice(), &slot_leaf(&decode_slot(record)?));
             Ok(true)
         })?;
-        let mut named = Leaves::default();
+        let mut in_trie = LeafDigest::default();
         let owner = keccak256(address);
         let walked = visit_leaves(&StoredNodes(self.database), Some(&owner), root, &mut |path, value| {
-            named.add(&path.pack(), value);
+            in_trie.add(&path.pack(), value);
             Ok(())
         })?;
-        if slots != named {
-            let (found, named) = (slots.count, named.count);
+        if slots != in_trie {
+            let (found, in_trie) = (slots.count, in_trie.count);
             self.report.problem(format!(
-                "account {address}: its {found} slots are not the {named} that its storage root {root} names"
+                "account {address}: its {found} slots do not match the {in_trie} leaves of storage root {root}"
             ));
         }
         Ok((slots.count, walked.stored_nodes))
     }
 
-    /// How many account nodes are in use.
-    fn account_trie(&mut self, root: B256, accounts: &Leaves) -> Result<u64, StorageError> {
+    /// Checks the account trie against the flat accounts, and returns the number of reachable nodes.
+    fn account_trie(&mut self, root: B256, accounts: &LeafDigest) -> Result<u64, StorageError> {
         let total = self.report.accounts;
-        let mut named = Leaves::default();
+        let mut in_trie = LeafDigest::default();
         let progress = &mut *self.progress;
         let walked = visit_leaves(&StoredNodes(self.database), None, root, &mut |path, value| {
-            named.add(&path.pack(), value);
-            let done = named.count;
+            in_trie.add(&path.pack(), value);
+            let done = in_trie.count;
             if done.is_multiple_of(PROGRESS_STEP) || done == total {
                 progress(CheckProgress { stage: CheckStage::Trie, done, total });
             }
             Ok(())
         });
-        let Some(walked) = self.report.note(walked)? else { return Ok(0) };
-        if *accounts != named {
-            let (found, named) = (accounts.count, named.count);
-            self.report.problem(format!("the {found} accounts are not the {named} that the state root {root} names"));
+        let Some(walked) = self.report.record_corruption(walked)? else { return Ok(0) };
+        if *accounts != in_trie {
+            let (found, in_trie) = (accounts.count, in_trie.count);
+            self.report.problem(format!("the {found} accounts do not match the {in_trie} leaves of state root {root}"));
         }
         count(&mut self.report.nodes, walked.stored_nodes);
         Ok(walked.stored_nodes)
     }
 }
 
-fn count(counter: &mut u64, more: u64) {
-    *counter = counter.saturating_add(more);
+fn count(counter: &mut u64, amount: u64) {
+    *counter = counter.saturating_add(amount);
 }
 
 fn count_records(database: &Database, column: Column) -> Result<u64, StorageError> {
@@ -359,15 +366,17 @@ fn count_records(database: &Database, column: Column) -> Result<u64, StorageErro
     Ok(records)
 }
 
-/// Keys with their values, in whatever order they come: a table has that of its keys, a trie that of their hashes, and neither has to
-/// fit into memory. The sum of their hashes tells two sets apart, unless somebody who can choose all of them wants it otherwise.
+/// An order-independent digest of key-value pairs.
+///
+/// Flat tables are ordered by key and tries by hashed key, and neither has to fit in memory. Summing the hashes of the
+/// pairs detects accidental differences, but is not secure against an attacker who chooses the pairs.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Leaves {
+struct LeafDigest {
     count: u64,
     sum: U256,
 }
 
-impl Leaves {
+impl LeafDigest {
     fn add(&mut self, hashed_key: &[u8], value: &[u8]) {
         let mut hasher = Keccak256::new();
         hasher.update(hashed_key);
@@ -382,9 +391,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leaves_are_the_same_in_any_order_and_not_with_another_value() {
+    fn digest_ignores_order_but_not_contents() {
         let leaves = |keys: [u8; 3], value: u8| {
-            let mut leaves = Leaves::default();
+            let mut leaves = LeafDigest::default();
             keys.iter().for_each(|key| leaves.add(&[*key; 32], &[*key, value]));
             leaves
         };

@@ -1,96 +1,100 @@
-//! Is all content there, and is it what it is named after? And putting back what is not.
+//! Verifies that referenced blobs are present and match their hashes, and restores those that do not.
+//!
+//! A scrub is incremental, and stores its position in the `content_mark` marker:
 //!
 //! ```text
-//! mark absent: nobody has looked yet, or some was missing ──► all ──► nothing bad: mark
-//! mark: hash where the next look begins ──► a part of what the current state names ──► nothing bad: mark further
-//!                                                                                 └──► something bad: all
+//! marker absent (first scrub, or a blob was missing) ──► check all blobs ──► all intact: set the marker
+//! marker present ──► check a range of the current state's blobs ──┬──► all intact: advance the marker
+//!                                                                 └──► any bad blob: check all blobs
 //! ```
 use super::check::{CheckReport, PROBLEMS_MAX};
 use crate::{
     Storage, StorageError,
-    backend::{Database, Purpose},
+    backend::{Database, ReadPattern},
     codec::{
         account::decode_slot,
         key::{KIND_CONTENT_REF, decode_slot_key},
         meta::{self, decode_hash},
     },
     columns::Column,
-    content::{self, ContentRef, hash_of, put_reference},
+    content::{self, ContentRef, put_reference, reference_hash},
     directory::Store,
 };
 use alloy_primitives::{B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::PRECOMPILE_ADDRESSES;
 
-/// Bad content that a report names; who repairs it looks again.
+/// The maximum number of bad blobs in a report. The caller checks again after repairing them.
 const BAD_MAX: usize = 65_536;
 
-/// What a value counts for at least while a part is looked at: a disk reads no less, so short values take no longer.
+/// The minimum size charged per blob in an incremental scrub, because a disk reads at least one page.
 const READ_BYTES_MIN: u64 = 4 << 10;
 
-/// What the states of the window name, and how much of it is not there.
+/// The result of checking the blobs that retained states reference.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ContentReport {
-    /// Values that are there, as they should be. One that is named both now and in the past counts twice.
+    /// The number of intact blobs. A blob referenced by both the current state and the history counts twice.
     pub records: u64,
-    /// Their bytes.
+    /// The total size of the intact blobs, in bytes.
     pub bytes: u64,
-    /// Hashes of those that are missing, or other bytes than their hash says. The first 65,536.
+    /// The hashes of the first 65,536 missing or corrupt blobs.
     pub bad: Vec<B256>,
 }
 
 impl Storage {
-    /// Looks at all content that a kept state names: whether it is there, and has its hash. No block is committed
-    /// meanwhile.
+    /// Checks that every blob referenced by a retained state is present and matches its hash. Commits are blocked while
+    /// the check runs.
     ///
     /// # Errors
-    /// The database cannot be read.
+    /// Returns an error if the database cannot be read.
     pub fn check_content(&self) -> Result<ContentReport, StorageError> {
         let store = &**self.store();
         let _committing = store.committing.lock();
         if !store.database.is_read_only() {
             store.queue.wait_until_empty(store)?;
         }
-        all(&store.database)
+        check_all(&store.database)
     }
 
-    /// Looks at content as a node does that starts, in bounded time: at so many bytes of what the current state names,
-    /// from where the last look ended, and around. At all that a kept state names if nobody has looked yet, if some was
-    /// missing since, or if a part is bad. No block is committed meanwhile.
+    /// Checks about `bytes_max` bytes of the current state's blobs, as a node does at startup.
+    ///
+    /// Each call resumes where the previous one stopped and wraps around at the end. All blobs of all retained states
+    /// are checked instead if this is the first scrub, if a blob has been found missing, or if the range contains a bad
+    /// blob. Commits are blocked while the scrub runs.
     ///
     /// # Errors
-    /// The database cannot be read, or the mark not be written, which is fatal.
-    pub fn look_at_content(&self, bytes_max: u64) -> Result<ContentReport, StorageError> {
+    /// Returns a fatal error if the database cannot be read or the marker cannot be written.
+    pub fn scrub_content(&self, bytes_max: u64) -> Result<ContentReport, StorageError> {
         let store = &**self.store();
         let _committing = store.committing.lock();
-        store.database.check_writable("look at content")?;
+        store.database.check_writable("scrub blobs")?;
         store.queue.wait_until_empty(store)?;
-        store.name_sought_content()?;
+        store.resolve_unreferenced_miss()?;
         let mark = store.database.get(Column::Meta, meta::CONTENT_MARK)?;
         if let Some(mark) = mark.map(|record| decode_hash(&record)).transpose()? {
-            let (report, next) = part(&store.database, &mark, bytes_max)?;
+            let (report, next) = check_range(&store.database, &mark, bytes_max)?;
             if report.bad.is_empty() {
-                store.mark_content(Some(next))?;
+                store.set_scrub_position(Some(next))?;
                 return Ok(report);
             }
         }
-        let report = all(&store.database)?;
-        store.mark_content(report.bad.is_empty().then_some(B256::ZERO))?;
+        let report = check_all(&store.database)?;
+        store.set_scrub_position(report.bad.is_empty().then_some(B256::ZERO))?;
         Ok(report)
     }
 
-    /// Puts content back, durably. Answers how many values some kept state names; others are not written.
+    /// Durably stores those of the given blobs that a retained state references, and returns their number.
     ///
     /// # Errors
-    /// [`StorageError::ReadOnly`]; a write failed, which is fatal.
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if the write fails.
     pub fn restore_content(&self, contents: &[Bytes]) -> Result<usize, StorageError> {
         let store = &**self.store();
         let _committing = store.committing.lock();
-        store.database.check_writable("restore content")?;
+        store.database.check_writable("restore blobs")?;
         let mut batch = store.database.batch();
         let mut restored = 0usize;
         for content in contents {
             let hash = keccak256(content);
-            if content::is_named(&store.database, &hash, |_| true, |_| true)? {
+            if content::is_referenced(&store.database, &hash, |_| true, |_| true)? {
                 batch.put(Column::Content, hash.as_slice(), content)?;
                 restored = restored.saturating_add(1);
             }
@@ -99,22 +103,22 @@ impl Storage {
         Ok(restored)
     }
 
-    /// Loses the bytes of that hash, or changes them into others, as a bad disk does. For tests.
+    /// Deletes a blob or overwrites it with `replacement`, to simulate disk corruption in tests.
     ///
     /// # Errors
-    /// The write failed.
+    /// Returns an error if the write fails.
     #[doc(hidden)]
-    pub fn damage_content(&self, hash: &B256, instead: Option<&[u8]>) -> Result<(), StorageError> {
+    pub fn corrupt_content(&self, hash: &B256, replacement: Option<&[u8]>) -> Result<(), StorageError> {
         let database = &self.store().database;
         let mut batch = database.batch();
-        batch.set(Column::Content, hash.as_slice(), instead)?;
+        batch.set(Column::Content, hash.as_slice(), replacement)?;
         database.write(batch, true)
     }
 
-    /// Content or code of that hash, for other nodes: never other bytes than its hash says. `None`: not here.
+    /// Returns the blob or code with this hash for serving to peers, or `None` if it is missing or corrupt.
     ///
     /// # Errors
-    /// The database cannot be read.
+    /// Returns an error if the database cannot be read.
     pub fn content(&self, hash: &B256) -> Result<Option<Bytes>, StorageError> {
         let found = self.latest_view().find_content(hash)?;
         Ok(found.filter(|content| keccak256(content) == *hash))
@@ -122,30 +126,33 @@ impl Storage {
 }
 
 impl Store {
-    /// Execution found no bytes of that hash. If a kept state names it, the next look must look at everything, and only the
-    /// first of many misses is a synced write. Else a call made the state up that it ran on (`eth_call` with overrides),
-    /// which says nothing about this node's disk and changes nothing on it.
+    /// Records that execution could not find a blob.
     ///
-    /// A snapshot may have left out a long value, with the records that say who names it: nothing in it proves that they are all
-    /// there. So a directory that began with one notes what was missed, for the next look to search for in the slots.
-    pub(crate) fn note_missing_content(&self, hash: &B256) -> Result<(), StorageError> {
-        if self.first_block() > 0 && !self.database.is_read_only() && !self.is_named(hash)? {
-            return self.seek_content(hash);
+    /// If a retained state references the blob, the next scrub checks all blobs. Only the first miss costs a synced
+    /// write. An unreferenced hash comes from a call with state overrides, and says nothing about the disk.
+    ///
+    /// A snapshot can omit a blob together with its reference records, because the state root does not cover them. A
+    /// directory restored from a snapshot therefore also stores an unreferenced hash, and the next scrub searches the
+    /// slots for it.
+    pub(crate) fn record_missing_content(&self, hash: &B256) -> Result<(), StorageError> {
+        if self.first_block() > 0 && !self.database.is_read_only() && !self.is_referenced(hash)? {
+            return self.record_unreferenced_miss(hash);
         }
         let is_marked = self.database.get(Column::Meta, meta::CONTENT_MARK)?.is_some();
-        if is_marked && !self.database.is_read_only() && self.lacks_content(hash)? {
-            self.mark_content(None)
+        if is_marked && !self.database.is_read_only() && self.is_content_missing(hash)? {
+            self.set_scrub_position(None)
         } else {
             Ok(())
         }
     }
 
-    fn is_named(&self, hash: &B256) -> Result<bool, StorageError> {
-        content::is_named(&self.database, hash, |_| true, |_| true)
+    fn is_referenced(&self, hash: &B256) -> Result<bool, StorageError> {
+        content::is_referenced(&self.database, hash, |_| true, |_| true)
     }
 
-    /// One at a time: calls can miss what they made up, as often as they like.
-    fn seek_content(&self, hash: &B256) -> Result<(), StorageError> {
+    /// Stores an unreferenced missing hash. Only one is stored at a time, because callers can cause any number of
+    /// misses with state overrides.
+    fn record_unreferenced_miss(&self, hash: &B256) -> Result<(), StorageError> {
         if self.database.get(Column::Meta, meta::SOUGHT_CONTENT)?.is_some() {
             return Ok(());
         }
@@ -154,8 +161,9 @@ impl Store {
         self.database.write(batch, true)
     }
 
-    /// Writes down which slots name the content that was sought. If some do, all content is looked at next.
-    fn name_sought_content(&self) -> Result<(), StorageError> {
+    /// Creates reference records for the slots that hold the stored missing hash. If there are any, the next scrub
+    /// checks all blobs.
+    fn resolve_unreferenced_miss(&self) -> Result<(), StorageError> {
         let database = &self.database;
         let Some(record) = database.get(Column::Meta, meta::SOUGHT_CONTENT)? else { return Ok(()) };
         let hash = decode_hash(&record)?;
@@ -174,13 +182,13 @@ impl Store {
         database.write(batch, true)
     }
 
-    /// A kept state names the bytes, and they are not there. A block may have kept them since they were missed.
-    fn lacks_content(&self, hash: &B256) -> Result<bool, StorageError> {
-        Ok(self.is_named(hash)? && self.database.get(Column::Content, hash.as_slice())?.is_none())
+    /// Returns whether the blob is referenced but missing. A block may have stored it since the failed read.
+    fn is_content_missing(&self, hash: &B256) -> Result<bool, StorageError> {
+        Ok(self.is_referenced(hash)? && self.database.get(Column::Content, hash.as_slice())?.is_none())
     }
 
-    /// Where the next look begins; `None`: it must look at everything.
-    fn mark_content(&self, next: Option<B256>) -> Result<(), StorageError> {
+    /// Sets the hash at which the next scrub resumes. With `None`, the next scrub checks all blobs.
+    fn set_scrub_position(&self, next: Option<B256>) -> Result<(), StorageError> {
         let mut batch = self.database.batch();
         batch.set(Column::Meta, meta::CONTENT_MARK, next.as_ref())?;
         self.database.write(batch, true)
@@ -188,8 +196,8 @@ impl Store {
 }
 
 impl ContentReport {
-    fn look(&mut self, database: &Database, hash: &B256) -> Result<(), StorageError> {
-        match sound_bytes(database, hash)? {
+    fn check_blob(&mut self, database: &Database, hash: &B256) -> Result<(), StorageError> {
+        match intact_size(database, hash)? {
             Some(bytes) => {
                 self.records = self.records.saturating_add(1);
                 self.bytes = self.bytes.saturating_add(bytes);
@@ -201,42 +209,42 @@ impl ContentReport {
     }
 }
 
-/// Everything that a kept state names.
-fn all(database: &Database) -> Result<ContentReport, StorageError> {
+/// Checks every blob that a retained state references.
+fn check_all(database: &Database) -> Result<ContentReport, StorageError> {
     let mut report = ContentReport::default();
-    for_each_named(database, |hash| report.look(database, &hash))?;
+    for_each_referenced(database, |hash| report.check_blob(database, &hash))?;
     report.bad.sort_unstable();
     report.bad.dedup();
     Ok(report)
 }
 
-/// What the current state names, from a hash on, until so many bytes were read. Answers the hash to go on with, zero
-/// after the last.
-fn part(database: &Database, from: &B256, bytes_max: u64) -> Result<(ContentReport, B256), StorageError> {
+/// Checks the current state's blobs, starting at `from`, until `bytes_max` bytes have been read. Also returns the hash
+/// at which to resume, which is zero after the last blob.
+fn check_range(database: &Database, from: &B256, bytes_max: u64) -> Result<(ContentReport, B256), StorageError> {
     let mut report = ContentReport::default();
-    let mut left = bytes_max;
+    let mut budget = bytes_max;
     let mut last = None;
-    let mut references = database.records(Column::ContentRefs, &[], Purpose::Scan)?;
+    let mut references = database.records(Column::ContentRefs, &[], ReadPattern::Scan)?;
     references.seek(from.as_slice());
     while let Some(key) = references.key() {
         let hash = key.first_chunk::<32>().map(B256::from).unwrap_or_default();
         if last != Some(hash) {
-            if left == 0 {
+            if budget == 0 {
                 return Ok((report, hash));
             }
             last = Some(hash);
             let before = report.bytes;
-            report.look(database, &hash)?;
-            left = left.saturating_sub(report.bytes.saturating_sub(before).max(READ_BYTES_MIN));
+            report.check_blob(database, &hash)?;
+            budget = budget.saturating_sub(report.bytes.saturating_sub(before).max(READ_BYTES_MIN));
         }
         references.next();
     }
-    references.status().map_err(StorageError::database("read references of content"))?;
+    references.status().map_err(StorageError::database("read blob references"))?;
     Ok((report, B256::ZERO))
 }
 
-/// Calls `each` with every hash that the current state names, then with every one that the history names.
-fn for_each_named(
+/// Calls `each` with every hash that the current state references, then with every hash that the history references.
+fn for_each_referenced(
     database: &Database,
     mut each: impl FnMut(B256) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
@@ -250,9 +258,9 @@ fn for_each_named(
         Ok(true)
     })?;
     last = None;
-    // An empty record: there was no reference before the block.
+    // An empty record means that the reference did not exist before the block.
     database.for_each(Column::History, &[KIND_CONTENT_REF], |key, record| {
-        let hash = hash_of(key).filter(|_| !record.is_empty());
+        let hash = reference_hash(key).filter(|_| !record.is_empty());
         if let Some(hash) = hash.filter(|_| hash != last) {
             last = Some(hash);
             each(hash)?;
@@ -261,13 +269,13 @@ fn for_each_named(
     })
 }
 
-/// Bytes of the content of that hash, if it is there and is what its hash says.
-fn sound_bytes(database: &Database, hash: &B256) -> Result<Option<u64>, StorageError> {
+/// Returns the size of the blob if it is present and matches its hash.
+fn intact_size(database: &Database, hash: &B256) -> Result<Option<u64>, StorageError> {
     let record = database.get(Column::Content, hash.as_slice())?;
     Ok(record.filter(|content| keccak256(&**content) == *hash).map(|content| content.len() as u64))
 }
 
-/// Content against references, and references against slots.
+/// Checks blobs against their references, and references against their slots.
 pub(super) fn check(database: &Database, report: &mut CheckReport) -> Result<(), StorageError> {
     let mut problem = |problem: String| {
         if report.problems.len() < PROBLEMS_MAX {
@@ -280,16 +288,16 @@ pub(super) fn check(database: &Database, report: &mut CheckReport) -> Result<(),
         records = records.saturating_add(1);
         bytes = bytes.saturating_add(content.len() as u64);
         if keccak256(content) != hash {
-            problem(format!("content {hash}: its bytes have another hash"));
+            problem(format!("blob {hash}: the data does not match the hash"));
         }
-        if !content::is_named(database, &hash, |_| true, |_| true)? {
-            problem(format!("content {hash}: nothing names it"));
+        if !content::is_referenced(database, &hash, |_| true, |_| true)? {
+            problem(format!("blob {hash}: not referenced by any state"));
         }
         Ok(true)
     })?;
-    for_each_named(database, |hash| {
+    for_each_referenced(database, |hash| {
         if database.get(Column::Content, hash.as_slice())?.is_none() {
-            problem(format!("content {hash}: it is missing"));
+            problem(format!("blob {hash}: missing"));
         }
         Ok(())
     })?;
@@ -299,7 +307,7 @@ pub(super) fn check(database: &Database, report: &mut CheckReport) -> Result<(),
         let value = database.get(Column::Slots, slot_key)?.map(|record| decode_slot(&record)).transpose()?;
         if value != Some(U256::from_be_slice(hash)) {
             let hash = B256::try_from(hash).unwrap_or_default();
-            problem(format!("content {hash}: slot {slot} of {address} is said to name it, but has another value"));
+            problem(format!("blob {hash}: referenced by slot {slot} of {address}, which has another value"));
         }
         Ok(true)
     })?;

@@ -1,4 +1,4 @@
-//! What an operator does with a data directory beside running a node: `pervade db stats | check | prune`.
+//! Maintenance operations on a data directory, as used by `pervade datadir stats | check | prune`.
 mod check;
 mod content;
 mod prune;

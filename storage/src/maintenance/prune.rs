@@ -1,4 +1,4 @@
-//! Cutting history on request.
+//! On-demand pruning of blocks and state history.
 use crate::{
     FreedContent, Storage, StorageError,
     backend::handle,
@@ -8,21 +8,21 @@ use crate::{
 };
 use std::sync::atomic::Ordering;
 
-/// Blocks that are deleted in one batch, or whose history is.
+/// The maximum number of blocks pruned per batch.
 const BLOCKS_PER_BATCH: usize = 64;
 
-/// What was cut.
+/// The result of pruning the state history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PruneReport {
-    /// First block whose state was kept before.
+    /// The first block with retained state before pruning.
     pub first_state_before: u64,
-    /// First block whose state is kept now.
+    /// The first block with retained state after pruning.
     pub first_state: u64,
-    /// Long values of precompiles that no kept state names.
+    /// The blobs that were deleted because no retained state references them.
     pub freed: FreedContent,
 }
 
-const OF_STATES: [Column; 6] = [
+const HISTORY_COLUMNS: [Column; 6] = [
     Column::History,
     Column::HistoryIndex,
     Column::Content,
@@ -30,7 +30,7 @@ const OF_STATES: [Column; 6] = [
     Column::Observations,
     Column::ObservationIndex,
 ];
-const OF_BLOCKS: [Column; 8] = [
+const BLOCK_COLUMNS: [Column; 8] = [
     Column::Headers,
     Column::Bodies,
     Column::Transactions,
@@ -42,12 +42,14 @@ const OF_BLOCKS: [Column; 8] = [
 ];
 
 impl Storage {
-    /// Lets blocks go but for the latest `blocks`, those whose state is kept, the 256 before, and what proves the validators; and gives
-    /// the space back to the disk. Answers the first block that is left whole. A node with
-    /// [`StorageOptions::blocks_kept`](crate::StorageOptions) does so little by little.
+    /// Deletes old blocks, compacts the database and returns the first fully retained block.
+    ///
+    /// The latest `blocks` blocks are retained, as are all blocks with retained state, their 256 ancestors, and the
+    /// headers and certificates that prove validator changes. A node with
+    /// [`StorageOptions::blocks_kept`](crate::StorageOptions) prunes in the same way, but incrementally.
     ///
     /// # Errors
-    /// [`StorageError::ReadOnly`]; a write failed, which is fatal.
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.
     pub fn prune_blocks(&self, blocks: u64) -> Result<u64, StorageError> {
         let store = self.store();
         let _committing = store.committing.lock();
@@ -56,22 +58,22 @@ impl Storage {
         loop {
             let first = self.first_block();
             let mut batch = store.database.batch();
-            old_blocks::delete_but(store, &mut batch, blocks, BLOCKS_PER_BATCH as u64)?;
+            old_blocks::prune_except_latest(store, &mut batch, blocks, BLOCKS_PER_BATCH as u64)?;
             let done = self.first_block() == first;
             store.database.write(batch, done)?;
             if done {
                 break;
             }
         }
-        self.compact(&OF_BLOCKS)?;
+        self.compact(&BLOCK_COLUMNS)?;
         Ok(self.first_block())
     }
 
-    /// Keeps the state and the observations of the latest `blocks` blocks only (at least one), and gives the space back to
-    /// the disk.
+    /// Deletes the state history and observations of all but the latest `blocks` blocks (at least one), and compacts
+    /// the database.
     ///
     /// # Errors
-    /// [`StorageError::ReadOnly`]; a write failed, which is fatal.
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.
     pub fn prune_history(&self, blocks: u64) -> Result<PruneReport, StorageError> {
         let store = self.store();
         let _committing = store.committing.lock();
@@ -97,7 +99,7 @@ impl Storage {
             }
         }
         observations::prune_to(store, first_state)?;
-        self.compact(&OF_STATES)?;
+        self.compact(&HISTORY_COLUMNS)?;
         Ok(PruneReport { first_state_before, first_state, freed })
     }
 

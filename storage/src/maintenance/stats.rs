@@ -1,4 +1,4 @@
-//! How big the columns are.
+//! Database size statistics.
 use crate::{
     Storage, StorageError,
     backend::{Database, handle},
@@ -8,43 +8,43 @@ use crate::{
 use alloy_primitives::B256;
 use rocksdb::properties;
 
-/// One column.
+/// The statistics of one column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnStats {
-    /// Name on disk.
+    /// The name of the column on disk.
     pub name: &'static str,
     /// RocksDB's estimate of the number of records.
     pub keys_estimate: u64,
-    /// Bytes in files.
+    /// The size of the column's SST files, in bytes.
     pub file_bytes: u64,
-    /// Bytes in memory, not yet in files.
+    /// The size of the column's memtables, in bytes.
     pub memory_bytes: u64,
 }
 
-/// The whole directory.
+/// The markers and column statistics of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseStats {
-    /// Format version of the records.
+    /// The on-disk format version.
     pub format: u32,
-    /// Hash of block 0.
+    /// The hash of the genesis block.
     pub genesis_hash: B256,
-    /// Number and hash of the newest block.
+    /// The number and hash of the latest block.
     pub head: (u64, B256),
-    /// First block after the genesis that is kept; 0: all are.
+    /// The first retained block after genesis, or 0 if all are retained.
     pub first_block: u64,
-    /// Newest block whose state is there.
+    /// The latest block whose state is available.
     pub state: u64,
-    /// First block whose state is kept.
+    /// The first block whose state is retained.
     pub first_state: u64,
-    /// All columns.
+    /// The statistics of each column.
     pub columns: Vec<ColumnStats>,
 }
 
 impl Storage {
-    /// Sizes of all columns, and the markers.
+    /// Returns the markers and the size of each column.
     ///
     /// # Errors
-    /// RocksDB does not answer.
+    /// Returns an error if a RocksDB property cannot be read.
     pub fn stats(&self) -> Result<DatabaseStats, StorageError> {
         let store = self.store();
         let tip = store.tip();

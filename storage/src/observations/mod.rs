@@ -1,24 +1,27 @@
-//! The canonical index: what things and contracts said, block by block, found by subject, source and property.
+//! The observation index, which stores each block's observations and finds them by subject, source and property.
 //!
 //! ```text
-//!  block, receipts ──(interpreted elsewhere)──► BlockObservations ──put_observations──► one batch a block:
-//!                                                                     observations        block, ordinal -> record
-//!                                                                     observation_index   value, block, ordinal
-//!                                                                     bindings            contract, key, block, log -> mapping
-//!                                                                     marker "observed"   the next block to read
+//!  block, receipts ──(decoded by the node)──► BlockObservations ──put_observations──► one batch per block:
+//!                                                        observations        block, ordinal -> record
+//!                                                        observation_index   value, block, ordinal
+//!                                                        bindings            contract, key, block, log -> mapping
+//!                                                        marker "observed"   the next block to index
 //! ```
 //!
-//! - The index follows from blocks. It is written after them, without a sync: the write-ahead log keeps order, so after a
-//!   crash it is that of an earlier block, and goes on from its marker.
-//! - Observations go with the history of the state; bindings stay, since later blocks are read through them.
-//! - Without the marker there is no index: records that are there are left over from a removal that was interrupted.
+//! - The index is derived from blocks and written after them, without a sync. The write-ahead log is ordered, so after
+//!   a crash the index is consistent with an earlier block and resumes from its marker.
+//! - Observations are pruned with the state history. Bindings are never pruned, because later blocks need them.
+//! - If the marker is absent, there is no index. Any remaining records are left over from an interrupted removal.
 mod query;
 mod write;
 
 pub use query::{OBSERVATION_STEPS_MAX, ObservationFilter, ObservationPage};
 pub(crate) use write::{prune_to, unwind};
 
-use crate::{Storage, StorageError, backend::Purpose, bell::Bell, codec::observation::binding_key, columns::Column};
+use crate::{
+    Storage, StorageError, backend::ReadPattern, block_watch::BlockNumberWatch, codec::observation::binding_key,
+    columns::Column,
+};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use parking_lot::Mutex;
 use std::{
@@ -26,100 +29,101 @@ use std::{
     time::Duration,
 };
 
-/// How an observation came about.
+/// The mechanism that produced an observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
-    /// `Observed` of the Semantics precompile: published by a thing, the answer of one, or recorded by an account.
+pub enum ObservationOrigin {
+    /// An `Observed` event of the Semantics precompile, caused by a thing's message or response, or recorded by an
+    /// account.
     Observed,
-    /// A log of a contract whose event is bound.
+    /// A contract log whose event is bound to a mapping.
     Event,
-    /// A transaction to a contract whose function is bound.
+    /// A transaction that calls a function that is bound to a mapping.
     Call,
-    /// A transaction that had a payload translated.
+    /// A transaction that requested the translation of a payload.
     Translation,
 }
 
-impl Origin {
-    /// All, by their numbers on disk.
+impl ObservationOrigin {
+    /// All variants, indexed by their on-disk tag.
     pub const ALL: [Self; 4] = [Self::Observed, Self::Event, Self::Call, Self::Translation];
 }
 
-/// One canonical value with where it comes from.
+/// An observation and its provenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservationRecord {
-    /// How it came about.
-    pub origin: Origin,
-    /// Position of its transaction in the block.
+    /// The mechanism that produced the observation.
+    pub origin: ObservationOrigin,
+    /// The index of the transaction in the block.
     pub transaction: u32,
-    /// Position of its log among those of the block; `None` for calls and translations.
+    /// The index of the log in the block, or `None` for calls and translations.
     pub log: Option<u32>,
-    /// Who said it: a thing, or an account as a word.
+    /// The reporter: a thing ID, or an address padded to 32 bytes.
     pub source: B256,
-    /// The mapping that it was read through.
+    /// The ID of the mapping that decoded the value.
     pub mapping_id: B256,
-    /// What it is about.
+    /// The asset that the observation describes.
     pub subject: B256,
-    /// Keccak-256 of the property's IRI.
+    /// The keccak-256 hash of the property's IRI.
     pub property: B256,
-    /// `ISemantics.ValueKind`.
+    /// The value type, as an `ISemantics.ValueKind`.
     pub kind: u8,
-    /// The number's two's complement.
+    /// The numeric value, in two's complement.
     pub number: U256,
-    /// The number is a multiple of `10^exponent`.
+    /// The decimal scale: the value is `number * 10^exponent`.
     pub exponent: i8,
-    /// Unix milliseconds.
+    /// The time of the observation, in Unix milliseconds.
     pub time_ms: u64,
-    /// UCUM.
+    /// The unit, as a UCUM code.
     pub unit: String,
-    /// Text or bytes.
+    /// The string or bytes value.
     pub data: Bytes,
 }
 
-/// From this log on (after it) a contract's events or calls are read through another mapping.
+/// A change to the mapping that decodes a contract's events or calls. It takes effect after the log that announced it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BindingChange {
-    /// The contract.
+    /// The contract address.
     pub contract: Address,
-    /// Topic 0 of the event; or the selector of the function, then 28 zero bytes.
+    /// The event's topic 0, or the function selector followed by 28 zero bytes.
     pub key: B256,
-    /// Position of the log that says so among those of the block.
+    /// The index in the block of the log that announced the change.
     pub log: u32,
-    /// The mapping; zero for none.
+    /// The ID of the new mapping, or zero to remove the binding.
     pub mapping_id: B256,
 }
 
-/// What the index keeps of one block.
+/// The index entries of one block.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BlockObservations {
-    /// In the order of the block.
+    /// The observations, in block order.
     pub observations: Vec<ObservationRecord>,
-    /// In the order of the block.
+    /// The binding changes, in block order.
     pub bindings: Vec<BindingChange>,
 }
 
-/// Where an observation stands in the chain. Ordered as it happened.
+/// The position of an observation in the chain. Positions are ordered chronologically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ObservationPosition {
-    /// Block number.
+    /// The block number.
     pub block: u64,
-    /// Position among the block's observations.
+    /// The index among the block's observations.
     pub ordinal: u32,
 }
 
-/// What the store keeps in memory of the index.
+/// The in-memory state of the index.
 pub(crate) struct ObservationsState {
-    /// The next block to read; zero while there is no index.
-    pub(crate) next: Bell,
-    /// First block whose observations are kept.
+    /// The next block to index, or zero if there is no index.
+    pub(crate) next: BlockNumberWatch,
+    /// The first block whose observations are retained.
     pub(crate) first: AtomicU64,
-    /// Held while the index is written; from which block on there may be something to delete.
+    /// The write lock of the index. It holds the block at which pruning resumes.
     pub(crate) writing: Mutex<u64>,
 }
 
 impl ObservationsState {
     pub(crate) fn new(next: Option<u64>, first: Option<u64>) -> Self {
         Self {
-            next: Bell::new(next.unwrap_or_default()),
+            next: BlockNumberWatch::new(next.unwrap_or_default()),
             first: AtomicU64::new(first.unwrap_or_default()),
             writing: Mutex::new(0),
         }
@@ -127,31 +131,31 @@ impl ObservationsState {
 }
 
 impl Storage {
-    /// The next block that the index lacks; `None` while there is no index.
-    pub fn next_unobserved(&self) -> Option<u64> {
+    /// Returns the next block to index, or `None` if there is no index.
+    pub fn next_unindexed_block(&self) -> Option<u64> {
         Some(self.store().observations.next.get()).filter(|next| *next > 0)
     }
 
-    /// First block whose observations are kept.
-    pub fn first_observed(&self) -> u64 {
+    /// Returns the first block whose observations are retained.
+    pub fn first_indexed_block(&self) -> u64 {
         self.store().observations.first.load(Ordering::SeqCst)
     }
 
-    /// Waits until the index has block `number`, no longer than `wait_max`. Answers whether it has.
-    pub fn wait_until_observed(&self, number: u64, wait_max: Duration) -> bool {
+    /// Waits up to `wait_max` for block `number` to be indexed, and returns whether it is.
+    pub fn wait_until_indexed(&self, number: u64, wait_max: Duration) -> bool {
         self.store().observations.next.wait_above(number, wait_max)
     }
 
-    /// Waits until there is a block above `number`, no longer than `wait_max`. Answers whether there is.
+    /// Waits up to `wait_max` for a block above `number`, and returns whether one exists.
     pub fn wait_for_block_after(&self, number: u64, wait_max: Duration) -> bool {
         self.store().heads.wait_above(number, wait_max)
     }
 
-    /// The mapping that a contract's events (by topic 0) or calls (by selector) were read through at a log of a block; zero or
-    /// `None`: none.
+    /// Returns the mapping bound to a contract's event (by topic 0) or function (by selector) as of the given block and
+    /// log index. Both `None` and zero mean that no mapping is bound.
     ///
     /// # Errors
-    /// A record cannot be read.
+    /// Returns an error if a record cannot be read.
     pub fn binding_at(
         &self,
         contract: &Address,
@@ -161,7 +165,7 @@ impl Storage {
     ) -> Result<Option<B256>, StorageError> {
         let at = binding_key(contract, key, block, log);
         let prefix = &at[..Address::len_bytes().saturating_add(B256::len_bytes())];
-        let mut records = self.store().database.records(Column::Bindings, prefix, Purpose::Lookup)?;
+        let mut records = self.store().database.records(Column::Bindings, prefix, ReadPattern::Lookup)?;
         records.seek_for_prev(at);
         let found = match records.item() {
             Some((found, record)) if found.starts_with(prefix) => Some(decode_mapping(record)?),
@@ -173,8 +177,8 @@ impl Storage {
 }
 
 fn decode_mapping(record: &[u8]) -> Result<B256, StorageError> {
-    B256::try_from(record).map_err(|_| StorageError::Damaged {
+    B256::try_from(record).map_err(|_| StorageError::Corrupt {
         column: Column::Bindings.name(),
-        reason: format!("a record of {} bytes", record.len()),
+        reason: format!("invalid record length {}", record.len()),
     })
 }

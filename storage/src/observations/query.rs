@@ -1,56 +1,57 @@
-//! Finding observations.
+//! Queries the observation index.
 //!
-//! The positions of one subject, source or property are a sorted run of keys. A filter is a conjunction of disjunctions: each
-//! disjunction walks its runs side by side, and the conjunction leaps from one candidate to the next.
+//! The positions for one subject, source or property form a sorted run of keys. A filter is a conjunction of
+//! disjunctions. Each disjunction merges its runs, and the conjunction intersects them by seeking to the next
+//! candidate.
 use super::{ObservationPosition, ObservationRecord};
 use crate::{
     Direction, Storage, StorageError,
-    backend::{Database, Purpose},
+    backend::{Database, ReadPattern},
     codec::observation::{ObservationKey, decode_observation, decode_position, position_key},
     columns::Column,
-    records::Records,
+    records::RecordIterator,
 };
 use alloy_primitives::B256;
 
-/// Keys that one question looks at. What is further away is the next page's: an answer takes bounded time, however little of
-/// what one criterion finds another one lets through.
+/// The maximum number of seeks per query. A query that reaches it returns a cursor, so its duration is bounded even if
+/// the criteria rarely match together.
 pub const OBSERVATION_STEPS_MAX: usize = 65_536;
 
-/// Which observations: all criteria hold, each by any of its values; an empty one holds always.
+/// An observation query. An observation must match one value from each list, and an empty list matches any value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservationFilter {
-    /// What they are about.
+    /// The accepted subjects.
     pub subjects: Vec<B256>,
-    /// Who said them.
+    /// The accepted sources.
     pub sources: Vec<B256>,
-    /// Keccak-256 of their properties' IRIs.
+    /// The accepted properties, as keccak-256 hashes of their IRIs.
     pub properties: Vec<B256>,
-    /// Which way they are looked through.
+    /// The direction of the search.
     pub direction: Direction,
-    /// Where the way begins.
+    /// The position at which the search starts.
     pub from: ObservationPosition,
-    /// Last block on the way.
+    /// The last block to consider, in the direction of the search.
     pub last: u64,
 }
 
-/// Some of the observations that a filter finds, in the order of its way.
+/// A page of query results, ordered in the direction of the search.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservationPage {
-    /// What was found.
+    /// The matching observations and their positions.
     pub found: Vec<(ObservationPosition, ObservationRecord)>,
-    /// Where to look on; `None`: there is no more.
+    /// The position at which to resume, or `None` if this is the last page.
     pub next: Option<ObservationPosition>,
 }
 
 impl Storage {
-    /// Observations that a filter finds among those of indexed blocks, `limit` at most.
+    /// Returns up to `limit` matching observations from the indexed blocks.
     ///
     /// # Errors
-    /// A record cannot be read.
+    /// Returns an error if a record cannot be read.
     pub fn observations(&self, filter: &ObservationFilter, limit: usize) -> Result<ObservationPage, StorageError> {
         let mut page = ObservationPage::default();
-        let Some(newest) = self.next_unobserved().and_then(|next| next.checked_sub(1)) else { return Ok(page) };
-        let oldest = self.first_observed();
+        let Some(newest) = self.next_unindexed_block().and_then(|next| next.checked_sub(1)) else { return Ok(page) };
+        let oldest = self.first_indexed_block();
         let (from, last) = match filter.direction {
             Direction::Forward => {
                 (filter.from.max(ObservationPosition { block: oldest, ordinal: 0 }), filter.last.min(newest))
@@ -59,14 +60,14 @@ impl Storage {
                 (filter.from.min(ObservationPosition { block: newest, ordinal: u32::MAX }), filter.last.max(oldest))
             }
         };
-        let mut walk = Walk::new(&self.store().database, filter, from)?;
-        while let Some(position) = walk.next(last)? {
-            if page.found.len() == limit || walk.steps == 0 {
+        let mut search = ObservationSearch::new(&self.store().database, filter, from)?;
+        while let Some(position) = search.next(last)? {
+            if page.found.len() == limit || search.steps == 0 {
                 page.next = Some(position);
                 break;
             }
             let record = self.store().database.get(Column::Observations, &position_key(position))?;
-            // Pruned between the look into the index and this one.
+            // The record may have been pruned since the index lookup.
             let Some(record) = record else { continue };
             page.found.push((position, decode_observation(&record)?));
         }
@@ -74,32 +75,32 @@ impl Storage {
     }
 }
 
-/// Goes through the positions that a filter finds.
-struct Walk<'a> {
+/// An iterator over the positions that match a filter.
+struct ObservationSearch<'a> {
     direction: Direction,
-    criteria: Vec<Criterion<'a>>,
+    criteria: Vec<ObservationCriterion<'a>>,
     candidate: Option<ObservationPosition>,
-    /// Keys that may still be looked at.
+    /// The remaining number of seeks.
     steps: usize,
 }
 
-/// Positions with any of some values.
-struct Criterion<'a> {
+/// A disjunction: the positions that have any of several values.
+struct ObservationCriterion<'a> {
     direction: Direction,
-    runs: Vec<Run<'a>>,
+    runs: Vec<ObservationRun<'a>>,
 }
 
-/// Positions with one value, in their order; or all of them.
-struct Run<'a> {
+/// An iterator over the positions that have one value, or over all positions.
+struct ObservationRun<'a> {
     direction: Direction,
     column: Column,
     prefix: Vec<u8>,
-    records: Records<'a>,
-    /// Where it stands; `None`: it is over.
+    records: RecordIterator<'a>,
+    /// The current position, or `None` if the run is exhausted.
     at: Option<ObservationPosition>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> ObservationSearch<'a> {
     fn new(
         database: &'a Database,
         filter: &ObservationFilter,
@@ -111,28 +112,29 @@ impl<'a> Walk<'a> {
             filter.properties.iter().copied().map(ObservationKey::Property).collect(),
         ];
         let direction = filter.direction;
-        let run = |column, prefix: &[u8]| -> Result<Run<'a>, StorageError> {
-            let records = database.records(column, prefix, Purpose::Lookup)?;
-            let mut run = Run { direction, column, prefix: prefix.to_vec(), records, at: None };
+        let run = |column, prefix: &[u8]| -> Result<ObservationRun<'a>, StorageError> {
+            let records = database.records(column, prefix, ReadPattern::Lookup)?;
+            let mut run = ObservationRun { direction, column, prefix: prefix.to_vec(), records, at: None };
             run.seek(from)?;
             Ok(run)
         };
         let mut criteria = Vec::new();
         for keys in lists.iter().filter(|keys| !keys.is_empty()) {
             let runs = keys.iter().map(|key| run(Column::ObservationIndex, &key.prefix()));
-            criteria.push(Criterion { direction, runs: runs.collect::<Result<_, _>>()? });
+            criteria.push(ObservationCriterion { direction, runs: runs.collect::<Result<_, _>>()? });
         }
         if criteria.is_empty() {
-            criteria.push(Criterion { direction, runs: vec![run(Column::Observations, &[])?] });
+            criteria.push(ObservationCriterion { direction, runs: vec![run(Column::Observations, &[])?] });
         }
         Ok(Self { direction, criteria, candidate: Some(from), steps: OBSERVATION_STEPS_MAX })
     }
 
-    /// The next position, as far as block `last`. When no steps are left: where the walk stands, whether or not it fits.
+    /// Returns the next match up to block `last`. If no steps remain, returns the current candidate even if it does not
+    /// match.
     fn next(&mut self, last: u64) -> Result<Option<ObservationPosition>, StorageError> {
         let Some(mut candidate) = self.candidate.take() else { return Ok(None) };
         loop {
-            // A round in which no criterion moves the candidate on has found a position.
+            // The candidate matches if no criterion advances it during a round.
             let before = candidate;
             for criterion in &mut self.criteria {
                 match criterion.next_from(candidate, &mut self.steps)? {
@@ -151,7 +153,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// The position behind another one.
+/// Returns the position that follows `position` in the given direction.
 fn after(position: ObservationPosition, direction: Direction) -> Option<ObservationPosition> {
     let ObservationPosition { block, ordinal } = position;
     match direction {
@@ -163,8 +165,8 @@ fn after(position: ObservationPosition, direction: Direction) -> Option<Observat
     }
 }
 
-impl Criterion<'_> {
-    /// The first position from `position` on.
+impl ObservationCriterion<'_> {
+    /// Returns the first match at or after `position` in the search direction.
     fn next_from(
         &mut self,
         position: ObservationPosition,
@@ -180,14 +182,14 @@ impl Criterion<'_> {
     }
 }
 
-impl Run<'_> {
+impl ObservationRun<'_> {
     fn seek(&mut self, position: ObservationPosition) -> Result<(), StorageError> {
         let key = [&self.prefix[..], &position_key(position)].concat();
         match self.direction {
             Direction::Forward => self.records.seek(key),
             Direction::Backward => self.records.seek_for_prev(key),
         }
-        // Before the first key of a run stands the last one of another.
+        // A backward seek can land on the last key of the previous run.
         let key = self.records.key().filter(|key| key.starts_with(&self.prefix));
         self.at = key.map(|key| decode_position(self.column, key)).transpose()?;
         self.records.status().map_err(StorageError::database("read observations"))

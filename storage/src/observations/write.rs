@@ -1,8 +1,8 @@
-//! Writing the canonical index, and taking it back.
+//! Writes, prunes and unwinds the observation index.
 use super::{BindingChange, BlockObservations, ObservationPosition};
 use crate::{
     Storage, StorageError,
-    backend::{Batch, Database, Purpose},
+    backend::{Database, DatabaseBatch, ReadPattern},
     codec::{
         key::block_key,
         meta,
@@ -15,25 +15,26 @@ use crate::{
 };
 use std::sync::atomic::Ordering;
 
-/// Columns of the index.
+/// The columns of the index.
 pub(crate) const COLUMNS: [Column; 3] = [Column::Observations, Column::ObservationIndex, Column::Bindings];
-/// Old observations that are deleted along with one block, beside as many as the block has: more than none, so that a window
-/// that was made shorter is reached.
+/// The number of old observations pruned per indexed block, in addition to the number that the block adds. The surplus
+/// lets pruning catch up after the window is shortened.
 const PRUNED_PER_BLOCK: usize = 1_024;
-/// Records that are deleted in one batch.
+/// The maximum number of records deleted per batch.
 const DELETED_PER_BATCH: usize = 16_384;
 
 impl Storage {
-    /// Removes the whole index. If this is interrupted there is none either, and the next call goes on.
+    /// Deletes the whole index. If the call is interrupted, the index counts as absent and the next call finishes the
+    /// deletion.
     ///
     /// # Errors
-    /// [`StorageError::ReadOnly`]; a write failed, which is fatal.
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.
     pub fn clear_observations(&self) -> Result<(), StorageError> {
         let store = self.store();
         let mut prune_from = store.observations.writing.lock();
         let database = &store.database;
-        database.check_writable("clear the index of observations")?;
-        // Without its marker there is no index: what follows may be interrupted.
+        database.check_writable("clear the observation index")?;
+        // Delete the markers first, so that the remaining steps can be interrupted safely.
         let mut batch = database.batch();
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
@@ -42,33 +43,33 @@ impl Storage {
         for column in COLUMNS {
             let mut next = Some(Vec::new());
             while let Some(from) = next {
-                next = delete_some(database, column, &from)?;
+                next = delete_batch(database, column, &from)?;
             }
         }
         *prune_from = 0;
         Ok(())
     }
 
-    /// Adds bindings of a block before the first that is to be read; only while there is no index.
+    /// Adds the bindings of a block that precedes the first block to be indexed. The index must not exist yet.
     ///
     /// # Errors
-    /// [`StorageError::Inconsistent`] if there is an index; a write failed, which is fatal.
+    /// Returns [`StorageError::Inconsistent`] if the index exists, or a fatal error if the write fails.
     pub fn put_bindings(&self, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
         let store = self.store();
-        let _one_at_a_time = store.observations.writing.lock();
+        let _guard = store.observations.writing.lock();
         check_next(store, block, 0)?;
         let mut batch = store.database.batch();
         put_bindings(&mut batch, block, bindings)?;
         store.database.write(batch, false)
     }
 
-    /// From now on there is an index: of blocks from `first` on, at least 1.
+    /// Creates the index, starting at block `first` (at least 1).
     ///
     /// # Errors
-    /// [`StorageError::Inconsistent`] if there is one already; a write failed, which is fatal.
-    pub fn begin_observations(&self, first: u64) -> Result<(), StorageError> {
+    /// Returns [`StorageError::Inconsistent`] if the index exists, or a fatal error if the write fails.
+    pub fn start_observation_index(&self, first: u64) -> Result<(), StorageError> {
         let store = self.store();
-        let _one_at_a_time = store.observations.writing.lock();
+        let _guard = store.observations.writing.lock();
         let first = first.max(1);
         check_next(store, first, 0)?;
         let mut batch = store.database.batch();
@@ -80,12 +81,13 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds what block `number` says: the next one, which must be there. Not synced: see the module's text. What left the
-    /// history window goes.
+    /// Adds the observations of the next unindexed block and prunes those that have left the history window.
+    ///
+    /// The write is not synced. After a crash, indexing resumes from an earlier block.
     ///
     /// # Errors
-    /// [`StorageError::Inconsistent`] for another block, [`StorageError::UnknownBlock`] above the head; a write failed, which
-    /// is fatal.
+    /// Returns [`StorageError::Inconsistent`] if `number` is not the next block to index,
+    /// [`StorageError::UnknownBlock`] if it is above the head, or a fatal error if the write fails.
     pub fn put_observations(&self, number: u64, block: &BlockObservations) -> Result<(), StorageError> {
         let store = self.store();
         let mut prune_from = store.observations.writing.lock();
@@ -97,7 +99,7 @@ impl Storage {
         for (record, ordinal) in block.observations.iter().zip(0u32..) {
             let position = ObservationPosition { block: number, ordinal };
             batch.put(Column::Observations, &position_key(position), &encode_observation(record)?)?;
-            for key in ObservationKey::of(record) {
+            for key in ObservationKey::for_record(record) {
                 batch.put(Column::ObservationIndex, &key.at(position), &[])?;
             }
         }
@@ -110,7 +112,7 @@ impl Storage {
             store.observations.first.store(first, Ordering::SeqCst);
         }
         let count_max = block.observations.len().saturating_add(PRUNED_PER_BLOCK);
-        // What this batch adds is not there yet to be deleted.
+        // This batch's own records are not in the database yet, so they cannot be pruned.
         *prune_from = prune(&store.database, &mut batch, *prune_from, first.min(number), count_max)?;
         let next = number.saturating_add(1);
         batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
@@ -121,19 +123,19 @@ impl Storage {
 }
 
 fn check_next(store: &Store, number: u64, expected: u64) -> Result<(), StorageError> {
-    store.database.check_writable("write the index of observations")?;
+    store.database.check_writable("write the observation index")?;
     let next = store.observations.next.get();
     if next == expected {
         return Ok(());
     }
     let reason = match next {
-        0 => "there is no index of observations to add to".to_owned(),
-        next => format!("the index of observations goes on with block {next}"),
+        0 => "the observation index does not exist".to_owned(),
+        next => format!("the observation index expects block {next}"),
     };
     Err(StorageError::Inconsistent { number, reason })
 }
 
-fn put_bindings(batch: &mut Batch<'_>, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
+fn put_bindings(batch: &mut DatabaseBatch<'_>, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
     for change in bindings {
         let key = binding_key(&change.contract, &change.key, block, change.log);
         batch.put(Column::Bindings, &key, change.mapping_id.as_slice())?;
@@ -141,12 +143,13 @@ fn put_bindings(batch: &mut Batch<'_>, block: u64, bindings: &[BindingChange]) -
     Ok(())
 }
 
-/// Deletes records from a key on. Answers where to go on, `None` at the end: from the beginning, RocksDB would pass over all that
-/// was deleted so far, each time.
-fn delete_some(database: &Database, column: Column, from: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+/// Deletes one batch of records starting at `from`, and returns the key at which to resume, if any.
+///
+/// Restarting from the first key would make RocksDB skip all earlier tombstones in every batch.
+fn delete_batch(database: &Database, column: Column, from: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
     let mut batch = database.batch();
     let mut count = 0usize;
-    let mut records = database.records(column, &[], Purpose::Scan)?;
+    let mut records = database.records(column, &[], ReadPattern::Scan)?;
     records.seek(from);
     while let Some(key) = records.key().filter(|_| count < DELETED_PER_BATCH) {
         batch.delete(column, key)?;
@@ -159,10 +162,11 @@ fn delete_some(database: &Database, column: Column, from: &[u8]) -> Result<Optio
     Ok(next)
 }
 
-/// Adds to `batch` the deletion of observations of blocks in `from..first`, `count_max` at most. Answers where to go on.
+/// Adds to `batch` the deletion of up to `count_max` observations from blocks `from..first`. Returns the block at which
+/// to resume.
 fn prune(
     database: &Database,
-    batch: &mut Batch<'_>,
+    batch: &mut DatabaseBatch<'_>,
     from: u64,
     first: u64,
     count_max: usize,
@@ -171,7 +175,7 @@ fn prune(
         return Ok(from);
     }
     let mut count = 0usize;
-    let mut records = database.records(Column::Observations, &[], Purpose::Scan)?;
+    let mut records = database.records(Column::Observations, &[], ReadPattern::Scan)?;
     records.seek(block_key(from));
     while let Some((key, record)) = records.item() {
         let position = decode_position(Column::Observations, key)?;
@@ -189,20 +193,20 @@ fn prune(
     Ok(first)
 }
 
-fn delete(batch: &mut Batch<'_>, position: ObservationPosition, record: &[u8]) -> Result<(), StorageError> {
-    for key in ObservationKey::of(&decode_observation(record)?) {
+fn delete(batch: &mut DatabaseBatch<'_>, position: ObservationPosition, record: &[u8]) -> Result<(), StorageError> {
+    for key in ObservationKey::for_record(&decode_observation(record)?) {
         batch.delete(Column::ObservationIndex, &key.at(position))?;
     }
     batch.delete(Column::Observations, &position_key(position))
 }
 
-/// Deletes what is older than `first`, for pruning on request.
+/// Deletes all observations before block `first`, for on-demand pruning.
 pub(crate) fn prune_to(store: &Store, first: u64) -> Result<(), StorageError> {
     let mut prune_from = store.observations.writing.lock();
     if store.observations.next.get() == 0 {
         return Ok(());
     }
-    // The block that is read next is the first to stay if the index is behind.
+    // If the index lags behind, do not prune past the next block to index.
     let first = first.min(store.observations.next.get()).max(store.observations.first.load(Ordering::SeqCst));
     store.observations.first.store(first, Ordering::SeqCst);
     loop {
@@ -217,16 +221,16 @@ pub(crate) fn prune_to(store: &Store, first: u64) -> Result<(), StorageError> {
     }
 }
 
-/// Takes blocks above `number` out of the index, before they go.
+/// Removes the blocks above `number` from the index, before they are unwound.
 pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
-    let _one_at_a_time = store.observations.writing.lock();
+    let _guard = store.observations.writing.lock();
     let next = number.saturating_add(1);
     if store.observations.next.get() <= next {
         return Ok(());
     }
     let database = &store.database;
     let mut batch = database.batch();
-    let mut records = database.records(Column::Observations, &[], Purpose::Scan)?;
+    let mut records = database.records(Column::Observations, &[], ReadPattern::Scan)?;
     records.seek(block_key(next));
     while let Some((key, record)) = records.item() {
         delete(&mut batch, decode_position(Column::Observations, key)?, record)?;

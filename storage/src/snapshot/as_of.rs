@@ -1,87 +1,87 @@
-//! Records of the state as they were after a block, in the order of their keys.
+//! Iterates in key order over the state records as of a past block.
 //!
 //! ```text
-//! accounts, slots, ...   a    b    c    d          what is there now
-//! history               (b)       (c)        (e)   the first entry after the block: what was there
-//!                        ▼    ▼    ▼    ▼     ▼
-//!                        a    b'        d     e'   c is newer than the block
+//! accounts, slots, ...   a    b    c    d          current records
+//! history                    (b)  (c)       (e)    first entry after the block, holding the earlier value
+//!                        ▼    ▼    ▼    ▼    ▼
+//! result                 a    b'        d    e'    c did not exist yet, and e has since been deleted
 //! ```
 use crate::{
     StorageError,
-    backend::Purpose,
+    backend::ReadPattern,
     codec::{key::StateKey, meta::decode_u64},
     columns::Column,
     directory::Store,
-    records::Records,
+    records::RecordIterator,
 };
 use std::sync::atomic::Ordering;
 
-/// Calls `each` with the records whose keys begin with `prefix`, as they were after block `number`, until it answers `false`. `like` is
-/// any key of the same kind.
+/// Calls `each` with the records as of block `number` whose keys start with `prefix`, until it returns `false`.
+/// `sample_key` is any key of the kind to scan.
 pub(super) fn for_each_as_of(
     store: &Store,
-    like: StateKey<'_>,
+    sample_key: StateKey<'_>,
     prefix: &[u8],
     number: u64,
     mut each: impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
 ) -> Result<(), StorageError> {
     let database = &store.database;
-    // The order matters: if a block is written in between, its history is there.
-    let mut current = database.records(like.column(), prefix, Purpose::Scan)?;
+    // Open the current records first. If a block is written in between, the history iterator sees its entries.
+    let mut current = database.records(sample_key.column(), prefix, ReadPattern::Scan)?;
     current.seek(prefix);
-    let mut past = if store.writing_to.load(Ordering::SeqCst) > number {
-        let kind = like.with_kind().first().copied().unwrap_or_default();
+    let mut history = if store.writing_to.load(Ordering::SeqCst) > number {
+        let kind = sample_key.with_kind().first().copied().unwrap_or_default();
         let prefix = [&[kind], prefix].concat();
-        let mut records = database.records(Column::History, &prefix, Purpose::Scan)?;
+        let mut records = database.records(Column::History, &prefix, ReadPattern::Scan)?;
         records.seek(&prefix);
-        Past { records: Some(records), number, next: None }
+        HistoryIterator { records: Some(records), number, next: None }
     } else {
-        Past { records: None, number, next: None }
+        HistoryIterator { records: None, number, next: None }
     };
-    // History that is deleted from now on is still seen here.
-    store.check_kept(number)?;
-    past.advance()?;
+    // The iterator still sees any history that is pruned after this check.
+    store.check_state_retained(number)?;
+    history.advance()?;
 
     while let Some((key, record)) = current.item() {
-        while past.next.as_ref().is_some_and(|(earlier, _)| earlier.as_slice() < key) {
-            if !past.take(&mut each)? {
+        while history.next.as_ref().is_some_and(|(earlier, _)| earlier.as_slice() < key) {
+            if !history.emit(&mut each)? {
                 return Ok(());
             }
         }
-        let is_changed = past.next.as_ref().is_some_and(|(same, _)| same == key);
-        let goes_on = if is_changed { past.take(&mut each)? } else { each(key, record)? };
-        if !goes_on {
+        let is_changed = history.next.as_ref().is_some_and(|(same, _)| same == key);
+        let proceed = if is_changed { history.emit(&mut each)? } else { each(key, record)? };
+        if !proceed {
             return Ok(());
         }
         current.next();
     }
     current.status().map_err(StorageError::database("scan"))?;
-    while past.next.is_some() && past.take(&mut each)? {}
+    while history.next.is_some() && history.emit(&mut each)? {}
     Ok(())
 }
 
-/// What later blocks have changed.
-struct Past<'a> {
-    records: Option<Records<'a>>,
+/// An iterator over the keys that later blocks changed.
+struct HistoryIterator<'a> {
+    records: Option<RecordIterator<'a>>,
     number: u64,
-    /// The next changed key with its record after the block; `None`: there was none.
+    /// The next changed key and its record as of the block, which is `None` if it did not exist.
     next: Option<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-impl Past<'_> {
-    fn take(
+impl HistoryIterator<'_> {
+    fn emit(
         &mut self,
         each: &mut impl FnMut(&[u8], &[u8]) -> Result<bool, StorageError>,
     ) -> Result<bool, StorageError> {
-        let goes_on = match self.next.take() {
+        let proceed = match self.next.take() {
             Some((key, Some(record))) => each(&key, &record)?,
             _ => true,
         };
         self.advance()?;
-        Ok(goes_on)
+        Ok(proceed)
     }
 
-    /// To the first entry after the block of the next key that has one.
+    /// Advances to the next key that has a history entry after the block, and loads the first such entry.
     fn advance(&mut self) -> Result<(), StorageError> {
         self.next = None;
         let Some(records) = &mut self.records else { return Ok(()) };

@@ -1,29 +1,29 @@
-//! [`HeldState`]: a state that does not leave the history window while it is read.
+//! Pins state and blocks against pruning.
 use crate::{Storage, StorageError, directory::Store};
 use std::sync::{Arc, atomic::Ordering};
 
-/// The state after a block, and all later ones, stay until this is dropped.
+/// A guard that prevents the state of a block, and of all later blocks, from being pruned until it is dropped.
 #[must_use = "the state is held until this is dropped"]
 pub struct HeldState(Arc<Store>);
 
 impl Storage {
-    /// Keeps the state after block `number`, however many blocks come: for who exports it while the node goes on. One at a time;
-    /// the last one counts.
+    /// Pins the state of block `number`, so that it can be exported while the node keeps running. There is only one
+    /// pin, and a later call replaces it.
     ///
     /// # Errors
-    /// [`StorageError::Pruned`] if it has left the window already.
+    /// Returns [`StorageError::Pruned`] if the state has already left the history window.
     pub fn hold_state(&self, number: u64) -> Result<HeldState, StorageError> {
         let store = self.store().clone();
         store.held_state.store(number, Ordering::SeqCst);
         let held = HeldState(store);
-        held.0.check_kept(number)?;
+        held.0.check_state_retained(number)?;
         Ok(held)
     }
 }
 
 impl Storage {
-    /// Keeps blocks from `first` on, however old they get, until it is called again: new nodes that begin with the state before ask
-    /// for them. `None`: none.
+    /// Pins the blocks from `first` onward until the next call, or releases the pin if `first` is `None`. New nodes
+    /// that restore an earlier snapshot need these blocks.
     pub fn hold_blocks(&self, first: Option<u64>) {
         self.store().held_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
     }

@@ -1,20 +1,21 @@
-//! Snapshots: the whole state after one block, in parts that prove themselves, and a directory that begins with them.
+//! Exports the state of a block as verifiable parts, and restores a new directory from them.
 //!
 //! ```text
-//!  a directory, stopped or in use                              an empty directory
-//!  ─────────────────────────────                               ──────────────────
-//!  records as of block N ──► StatePart: proof, records ──►┐
-//!  code, long values      ──► StateItem                ──►├──► Restore: checked against the state root,
-//!  block N, its ancestors ──► SnapshotHead             ──►┘    each part once, accounts before their slots, after any interruption
-//!                                                                 │ nothing is missing
-//!                                                                 ▼
-//!                                                              markers, one sync: a directory whose first block is N
+//!  source directory (may be in use)                          empty directory
+//!  ────────────────────────────────                          ───────────────
+//!  records as of block N  ──► StatePart: proof, records ──►┐
+//!  code, blobs            ──► StateItem                 ──►├──► Restore: verifies each part against the state root;
+//!  block N, its ancestors ──► SnapshotHead              ──►┘    accounts precede their slots; resumable
+//!                                                                  │ all parts present
+//!                                                                  ▼
+//!                                                               markers, one sync: the first block is N
 //! ```
-//! - Whoever restores trusts the state root alone. That it is the chain's is for those to say who can check certificates.
-//! - Until the last sync the directory is none: [`crate::Storage::open`] refuses it.
-//! - Which parts there are follows from the state: two nodes cut the state of a block alike.
 //!
-//! Not here: files, peers, certificates.
+//! - A restore trusts only the state root. The caller must verify that the root belongs to the chain.
+//! - Until the final sync, the directory is incomplete and [`crate::Storage::open`] rejects it.
+//! - The split into parts is deterministic, so all nodes produce the same parts for a block.
+//!
+//! Snapshot files, peer transfer and certificate verification are outside this module.
 mod as_of;
 mod export;
 mod hold;
@@ -23,26 +24,26 @@ mod restore;
 
 pub use hold::HeldState;
 pub use part::{PART_RECORDS_MAX, StatePart};
-pub use restore::{Begun, CertifiedChange, Restore, SnapshotHead};
+pub use restore::{CertifiedChange, Restore, RestoreStatus, SnapshotHead};
 
 use alloy_primitives::{Address, Bytes, U256};
 
-/// A piece of the state.
+/// A piece of exported state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StateItem {
-    /// Accounts, or slots of an account.
+    /// A range of accounts, or of one account's slots.
     Part(StatePart),
-    /// Code of contracts.
+    /// Contract code.
     Code(Vec<Bytes>),
-    /// Long values of precompiles. They come after all parts.
-    Content(Vec<KeptContent>),
+    /// Blobs, which follow all parts.
+    Content(Vec<ReferencedContent>),
 }
 
-/// A long value of a precompile, and who names it.
+/// A blob and the slots that reference it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptContent {
-    /// The value.
+pub struct ReferencedContent {
+    /// The blob data.
     pub bytes: Bytes,
-    /// Account and slot, at least one.
+    /// The account and slot of each reference. There is at least one.
     pub slots: Vec<(Address, U256)>,
 }

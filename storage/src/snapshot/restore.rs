@@ -1,19 +1,21 @@
-//! [`Restore`]: a directory that begins with the state after a block.
+//! Defines [`Restore`], which initializes a directory from a state snapshot.
 //!
 //! ```text
-//! column meta:   restore                      hash of the block whose state is being put together
-//!                piece, hash                  a note of whoever brings the parts: these are there
-//!                part, place ─► root          a part of a trie that is missing: at first, all accounts
+//! meta column:   restore                   hash of the block whose state is being restored
+//!                piece, hash               set by the caller once a downloaded piece has been applied
+//!                part, position ─► root    a missing subtrie; initially the whole account trie
 //!
-//! put(part) ──► checked against the root of its missing place ──► one batch:  its records and nodes
-//!                                                                              the place, and what was found beside it
+//! put(part) ──► verify against the root of the missing subtrie ──► one batch: write the records and nodes,
+//!                                                                  replace the missing entry with its siblings
 //! ```
-//! So what is missing is always written down, and whoever goes on after a kill needs to ask for no more. Parts need not be cut alike:
-//! one that is there in part is mended. The marker `genesis`, without which a directory is none, comes last, with a sync.
-use super::{KeptContent, StatePart, part::place};
+//!
+//! The missing subtries are always recorded, so an interrupted restore resumes without requesting anything twice. Parts
+//! from different splits can be mixed, because a partially present part is completed. The `genesis` marker, which makes
+//! the directory valid, is written last and synced.
+use super::{ReferencedContent, StatePart, part::position};
 use crate::{
     ExecutedBlock, MemoryDisk, StorageError, StorageOptions,
-    backend::{Batch, Database},
+    backend::{Database, DatabaseBatch},
     codec::{
         FORMAT_VERSION,
         account::{decode_account, decode_slot},
@@ -24,10 +26,10 @@ use crate::{
     columns::Column,
     commit::put_block,
     content::{ContentRef, has_reference, put_reference},
+    durable_head::DurableHeadFile,
     genesis, open,
     seal::put_seal,
     trie::check_part,
-    witness::Witness,
 };
 use alloy_consensus::{Header, constants::KECCAK_EMPTY};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256, map::B256Set};
@@ -36,85 +38,86 @@ use parking_lot::Mutex;
 use pervade_chainspec::{ChainSpec, params::PRECOMPILE_ADDRESSES};
 use std::path::Path;
 
-/// Missing code that is named.
+/// The maximum number of missing code hashes to report.
 const MISSING_CODE_MAX: usize = 1_024;
 
-/// A block after which other validators decide, with its proof.
+/// A block that changes the validator set, with its commit certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertifiedChange {
-    /// Its header.
+    /// The block's header.
     pub header: Header,
-    /// Its commit certificate.
+    /// The block's commit certificate.
     pub certificate: Bytes,
-    /// The encoded set that decides the next one.
+    /// The encoded set that decides the next block.
     pub next_validators: Bytes,
 }
 
-/// The block whose state a directory begins with, and what there is of the chain before it.
+/// The block whose state a snapshot contains, with the earlier chain data that a node needs.
 #[derive(Debug, Clone)]
 pub struct SnapshotHead {
-    /// The block with its receipts. The update of its state is not looked at.
+    /// The block and its receipts. Its state update is ignored.
     pub block: ExecutedBlock,
-    /// Its commit certificate.
+    /// The block's commit certificate.
     pub certificate: Bytes,
-    /// Headers of the blocks before it, which contracts can ask for by their hashes.
+    /// The headers of the ancestors whose hashes contracts can read with `BLOCKHASH`.
     pub ancestors: Vec<Header>,
-    /// Every change of the validators from the genesis to this block.
+    /// Every validator set change from genesis to this block.
     pub changes: Vec<CertifiedChange>,
 }
 
-/// What a directory has.
+/// The contents of a directory, as found before a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Begun {
-    /// Nothing, or what the interrupted creation of a chain has left.
-    Nothing,
-    /// A part of the state after the block of this hash.
+pub enum RestoreStatus {
+    /// The directory is empty, or contains only the leftovers of an interrupted initialization.
+    Empty,
+    /// The directory contains a partially restored state of the block with this hash.
     Snapshot(B256),
-    /// A chain.
+    /// The directory contains a chain.
     Chain,
 }
 
-/// A directory that is being filled with the state after a block.
+/// A snapshot restore in progress.
 pub struct Restore {
     database: Database,
-    /// Hashes of code that accounts have and that has not come yet; read when the first comes.
+    /// The hashes of the code that accounts need and that has not arrived yet. The set is built when the first code
+    /// arrives.
     codes: Mutex<Option<B256Set>>,
 }
 
 impl Restore {
-    /// Looks what a directory has, which need not exist.
+    /// Inspects a directory, which need not exist.
     ///
     /// # Errors
-    /// [`StorageError::DataDirectoryInUse`]; the database cannot be read.
-    pub fn begun(dir: &Path, options: &StorageOptions) -> Result<Begun, StorageError> {
-        // A chain that was ever opened has a witness: only what is new or unfinished is opened to look.
-        if Witness::read(dir)?.is_some() {
-            return Ok(Begun::Chain);
+    /// Returns [`StorageError::DataDirectoryInUse`], or another error if the database cannot be read.
+    pub fn status(dir: &Path, options: &StorageOptions) -> Result<RestoreStatus, StorageError> {
+        // A chain in use has a durable-head marker, so only new or incomplete databases need to be opened.
+        if DurableHeadFile::read(dir)?.is_some() {
+            return Ok(RestoreStatus::Chain);
         }
         if !open::has_database(dir) {
-            return Ok(Begun::Nothing);
+            return Ok(RestoreStatus::Empty);
         }
         let database = open::open_database(dir, options)?;
         if database.get(Column::Meta, meta::GENESIS)?.is_some() {
-            return Ok(Begun::Chain);
+            return Ok(RestoreStatus::Chain);
         }
         let hash = database.get(Column::Meta, meta::RESTORE)?.map(|record| meta::decode_hash(&record)).transpose()?;
-        let Some(hash) = hash else { return Ok(Begun::Nothing) };
+        let Some(hash) = hash else { return Ok(RestoreStatus::Empty) };
         let mut has_state = false;
         database.for_each(Column::Accounts, &[], |_, _| {
             has_state = true;
             Ok(false)
         })?;
         let restore = Self { database, codes: Mutex::default() };
-        // Killed before anything came: any other beginning is as good.
-        if has_state { Ok(Begun::Snapshot(hash)) } else { restore.give_up().map(|()| Begun::Nothing) }
+        // A restore that has not received any state yet can be discarded at no cost.
+        if has_state { Ok(RestoreStatus::Snapshot(hash)) } else { restore.abandon().map(|()| RestoreStatus::Empty) }
     }
 
-    /// Begins in an empty directory, or goes on where an earlier call for the same block stopped. What one for another block has
-    /// left is removed.
+    /// Starts a restore in an empty directory, or resumes one for the same block. A partial restore of another block is
+    /// discarded.
     ///
     /// # Errors
-    /// [`StorageError::NotEmpty`], [`StorageError::DataDirectoryInUse`]; a write failed.
+    /// Returns [`StorageError::NotEmpty`], [`StorageError::DataDirectoryInUse`], or another error if a write fails.
     pub fn open(
         dir: &Path,
         options: &StorageOptions,
@@ -122,32 +125,35 @@ impl Restore {
         state_root: B256,
     ) -> Result<Self, StorageError> {
         let database = open::open_database(dir, options)?;
-        if database.get(Column::Meta, meta::GENESIS)?.is_some() || Witness::read(dir)?.is_some() {
+        if database.get(Column::Meta, meta::GENESIS)?.is_some() || DurableHeadFile::read(dir)?.is_some() {
             return Err(StorageError::NotEmpty { path: dir.into() });
         }
-        let begun = database.get(Column::Meta, meta::RESTORE)?.map(|record| meta::decode_hash(&record)).transpose()?;
-        if begun == Some(block_hash) {
+        let restoring_hash =
+            database.get(Column::Meta, meta::RESTORE)?.map(|record| meta::decode_hash(&record)).transpose()?;
+        if restoring_hash == Some(block_hash) {
             return Ok(Self { database, codes: Mutex::default() });
         }
-        Self::begin(open::without_remains(dir, options, database)?, block_hash, state_root)
+        Self::start(open::recreate_if_incomplete(dir, options, database)?, block_hash, state_root)
     }
 
-    /// [`Self::open`] on a disk in memory, for simulations.
+    /// Like [`Self::open`], but on an in-memory disk for simulations.
     ///
     /// # Errors
-    /// [`StorageError::NotEmpty`], also with a part of another block's state; a write failed.
+    /// Returns [`StorageError::NotEmpty`] if the disk has a chain or a partial restore of another block, or another
+    /// error if a write fails.
     pub fn open_in_memory(disk: &MemoryDisk, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
         let database = Database::in_memory(disk.clone());
         if database.get(Column::Meta, meta::FORMAT)?.is_none() {
-            return Self::begin(database, block_hash, state_root);
+            return Self::start(database, block_hash, state_root);
         }
-        if database.get(Column::Meta, meta::RESTORE)?.is_none_or(|begun| begun[..] != block_hash[..]) {
+        if database.get(Column::Meta, meta::RESTORE)?.is_none_or(|restoring_hash| restoring_hash[..] != block_hash[..])
+        {
             return Err(StorageError::NotEmpty { path: "memory".into() });
         }
         Ok(Self { database, codes: Mutex::default() })
     }
 
-    fn begin(database: Database, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
+    fn start(database: Database, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
         let mut batch = database.batch();
         batch.put(Column::Meta, meta::FORMAT, &FORMAT_VERSION.to_be_bytes())?;
         batch.put(Column::Meta, meta::RESTORE, block_hash.as_slice())?;
@@ -158,31 +164,32 @@ impl Restore {
         Ok(Self { database, codes: Mutex::default() })
     }
 
-    /// Adds a part, if it is not there yet; answers whether something of it was missing. An account comes before its slots.
+    /// Verifies and adds a part, and returns whether any of it was missing. An account must precede its slots.
     ///
     /// # Errors
-    /// [`StorageError::Unproved`]: it is not what the state root commits to, and nothing was written. Others are fatal.
+    /// Returns [`StorageError::InvalidSnapshot`] without writing anything if the part does not match the state root.
+    /// Other errors are fatal.
     pub fn put(&self, part: &StatePart) -> Result<bool, StorageError> {
         let database = &self.database;
-        let Some(missing) = self.missing(part)? else { return self.check_same(part).map(|()| false) };
-        let proved = check_part(missing.root, &part.path, &part.proof, &part.leaves()?)?;
+        let Some(missing) = self.missing(part)? else { return self.check_duplicate(part).map(|()| false) };
+        let verified = check_part(missing.root, &part.path, &part.proof, &part.leaves()?)?;
 
         let owner = part.owner.as_ref();
         let mut batch = database.batch();
-        batch.delete(Column::Meta, &missing_key(owner, &missing.place))?;
-        database.for_each(Column::Meta, &missing_key(owner, &proved.at), |key, _| {
+        batch.delete(Column::Meta, &missing_key(owner, &missing.position))?;
+        database.for_each(Column::Meta, &missing_key(owner, &verified.path), |key, _| {
             batch.delete(Column::Meta, key)?;
             Ok(true)
         })?;
-        for beside in proved.beside.iter().filter(|beside| beside.len() > missing.place.len()) {
-            put_missing(&mut batch, owner, beside, &missing.root)?;
+        for sibling in verified.siblings.iter().filter(|sibling| sibling.len() > missing.position.len()) {
+            put_missing(&mut batch, owner, sibling, &missing.root)?;
         }
         for (key, record) in &part.records {
             match owner {
                 None => {
-                    // Slots of an account that is there already are there, or known to be missing.
-                    let may_be_there = missing.is_partial || proved.at.len() < missing.place.len();
-                    let is_known = may_be_there && database.get(Column::Accounts, key)?.is_some();
+                    // If the account already exists, its slots are either present or already recorded as missing.
+                    let may_exist = missing.is_partial || verified.path.len() < missing.position.len();
+                    let is_known = may_exist && database.get(Column::Accounts, key)?.is_some();
                     batch.put(Column::Accounts, key, record)?;
                     let storage_root = decode_account(record)?.storage_root;
                     if storage_root != EMPTY_ROOT_HASH && !is_known {
@@ -193,7 +200,7 @@ impl Restore {
             }
         }
         let owner = owner.map(keccak256);
-        for (path, node) in &proved.nodes {
+        for (path, node) in &verified.nodes {
             let key = StateKey::Node(owner.as_ref(), path);
             batch.put(key.column(), &key.with_kind()[1..], node)?;
         }
@@ -201,13 +208,13 @@ impl Restore {
         Ok(true)
     }
 
-    /// What of a part is missing; `None`: nothing.
-    fn missing(&self, part: &StatePart) -> Result<Option<Missing>, StorageError> {
+    /// Returns the missing subtrie that the part overlaps, or `None` if the part is already present.
+    fn missing(&self, part: &StatePart) -> Result<Option<MissingSubtrie>, StorageError> {
         let owner = part.owner.as_ref();
         for length in 0..=part.path.len() {
-            let place = part.path.slice(..length);
-            if let Some(root) = self.database.get(Column::Meta, &missing_key(owner, &place))? {
-                return Ok(Some(Missing { root: meta::decode_hash(&root)?, place, is_partial: false }));
+            let position = part.path.slice(..length);
+            if let Some(root) = self.database.get(Column::Meta, &missing_key(owner, &position))? {
+                return Ok(Some(MissingSubtrie { root: meta::decode_hash(&root)?, position, is_partial: false }));
             }
         }
         let mut root = None;
@@ -215,61 +222,64 @@ impl Restore {
             root = Some(meta::decode_hash(record)?);
             Ok(false)
         })?;
-        Ok(root.map(|root| Missing { root, place: part.path, is_partial: true }))
+        Ok(root.map(|root| MissingSubtrie { root, position: part.path, is_partial: true }))
     }
 
-    /// What is there was proved: so is a part that has the same.
-    fn check_same(&self, part: &StatePart) -> Result<(), StorageError> {
+    /// Checks a duplicate part against the stored records, which have already been verified.
+    fn check_duplicate(&self, part: &StatePart) -> Result<(), StorageError> {
         for (key, record) in &part.records {
             let found = match &part.owner {
                 None => self.database.get(Column::Accounts, key)?,
                 Some(owner) => self.database.get(Column::Slots, &[owner.as_slice(), key].concat())?,
             };
             if found.is_none_or(|found| found[..] != record[..]) {
-                return Err(StorageError::Unproved { reason: "a record is not the one that was proved before".into() });
+                return Err(StorageError::InvalidSnapshot {
+                    reason: "a record differs from the one verified earlier".into(),
+                });
             }
         }
         Ok(())
     }
 
-    /// Writes down that what has this hash was put, whatever it is. After a crash the note is there only if all is that was put
-    /// before it.
+    /// Records that the piece with this caller-defined hash has been applied. The mark only survives a crash if all
+    /// earlier writes do.
     ///
     /// # Errors
-    /// The write failed, which is fatal.
-    pub fn note(&self, hash: &B256) -> Result<(), StorageError> {
+    /// Returns a fatal error if the write fails.
+    pub fn mark_piece(&self, hash: &B256) -> Result<(), StorageError> {
         let mut batch = self.database.batch();
         batch.put(Column::Meta, &[meta::PIECE, hash.as_slice()].concat(), &[])?;
         self.database.write(batch, false)
     }
 
-    /// Whether that was written down.
+    /// Returns whether [`Self::mark_piece`] was called with this hash.
     ///
     /// # Errors
-    /// It cannot be read.
-    pub fn is_noted(&self, hash: &B256) -> Result<bool, StorageError> {
+    /// Returns an error if the database cannot be read.
+    pub fn has_piece(&self, hash: &B256) -> Result<bool, StorageError> {
         Ok(self.database.get(Column::Meta, &[meta::PIECE, hash.as_slice()].concat())?.is_some())
     }
 
-    /// Adds code of contracts, each once. All accounts must be there.
+    /// Adds contract code. All accounts must already be present, and each code may be added only once.
     ///
     /// # Errors
-    /// [`StorageError::Unproved`]: no account has it, or it came before, and nothing was written. Others are fatal.
+    /// Returns [`StorageError::InvalidSnapshot`] without writing anything if a code is a duplicate or belongs to no
+    /// account. Other errors are fatal.
     pub fn put_code(&self, codes: &[Bytes]) -> Result<(), StorageError> {
         let mut awaited = self.codes.lock();
         if awaited.is_none() {
-            let mut named = B256Set::default();
+            let mut referenced = B256Set::default();
             self.for_each_code(|hash| {
-                named.insert(hash);
+                referenced.insert(hash);
                 Ok(true)
             })?;
-            *awaited = Some(named);
+            *awaited = Some(referenced);
         }
         let awaited = awaited.get_or_insert_default();
         let hashes: Vec<_> = codes.iter().map(keccak256).collect();
         if let Some(hash) = hashes.iter().find(|hash| !awaited.contains(*hash)) {
-            return Err(StorageError::Unproved {
-                reason: format!("no account has the code {hash}, or it came before"),
+            return Err(StorageError::InvalidSnapshot {
+                reason: format!("code {hash} is a duplicate or belongs to no account"),
             });
         }
         let mut batch = self.database.batch();
@@ -280,20 +290,21 @@ impl Restore {
         self.database.write(batch, false)
     }
 
-    /// Adds long values of precompiles; answers whether one of their names was missing. The slots that name them must be there.
+    /// Adds blobs, and returns whether any of their references was new. The referencing slots must already be present.
     ///
     /// # Errors
-    /// [`StorageError::Unproved`]: a slot names another value, and nothing was written. Others are fatal.
-    pub fn put_content(&self, contents: &[KeptContent]) -> Result<bool, StorageError> {
+    /// Returns [`StorageError::InvalidSnapshot`] without writing anything if a slot does not hold the blob's hash.
+    /// Other errors are fatal.
+    pub fn put_content(&self, contents: &[ReferencedContent]) -> Result<bool, StorageError> {
         let (mut batch, mut was_missing) = (self.database.batch(), false);
-        for KeptContent { bytes, slots } in contents {
+        for ReferencedContent { bytes, slots } in contents {
             let hash = keccak256(bytes);
             for (address, slot) in slots {
                 let record = self.database.get(Column::Slots, &slot_key(address, slot))?;
-                let named = record.map(|record| decode_slot(&record)).transpose()?;
-                if named != Some(U256::from_be_bytes(hash.0)) || !PRECOMPILE_ADDRESSES.contains(address) {
-                    let reason = format!("slot {slot} of {address} does not name the long value {hash}");
-                    return Err(StorageError::Unproved { reason });
+                let slot_value = record.map(|record| decode_slot(&record)).transpose()?;
+                if slot_value != Some(U256::from_be_bytes(hash.0)) || !PRECOMPILE_ADDRESSES.contains(address) {
+                    let reason = format!("slot {slot} of {address} does not reference blob {hash}");
+                    return Err(StorageError::InvalidSnapshot { reason });
                 }
                 let reference = ContentRef { hash, address: *address, slot: *slot };
                 was_missing |= !has_reference(&self.database, &reference)?;
@@ -307,23 +318,23 @@ impl Restore {
         Ok(was_missing)
     }
 
-    /// Leaves a directory that is taken for an empty one.
+    /// Abandons the restore, so that the directory is treated as empty.
     ///
     /// # Errors
-    /// The write failed, which is fatal.
-    pub fn give_up(self) -> Result<(), StorageError> {
+    /// Returns a fatal error if the write fails.
+    pub fn abandon(self) -> Result<(), StorageError> {
         let mut batch = self.database.batch();
         batch.delete(Column::Meta, meta::RESTORE)?;
         self.database.write(batch, true)
     }
 
-    /// Makes a directory of it whose first block is `head`, if nothing of the state is missing. Durable when this returns.
+    /// Durably completes the restore, making `head` the directory's first block.
     ///
     /// # Errors
-    /// [`StorageError::Unproved`] with what is missing; a write failed, which is fatal.
+    /// Returns [`StorageError::InvalidSnapshot`] if part of the state is missing, or a fatal error if a write fails.
     pub fn finish(self, spec: &ChainSpec, head: &SnapshotHead) -> Result<(), StorageError> {
         let database = &self.database;
-        self.check_whole()?;
+        self.check_complete()?;
         let block = &head.block.block;
         let (number, total_difficulty) = (block.number(), &head.block.total_difficulty);
         let changed = head.changes.iter().map(|change| &change.header).filter(|header| header.number != number);
@@ -357,29 +368,30 @@ impl Restore {
         database.write(batch, true)
     }
 
-    /// Whether all accounts, slots and code are there. Nothing says so of long values.
+    /// Checks that all accounts, slots and code are present. Missing blobs cannot be detected here.
     ///
     /// # Errors
-    /// [`StorageError::Unproved`] with what is missing; the database cannot be read.
-    pub fn check_whole(&self) -> Result<(), StorageError> {
+    /// Returns [`StorageError::InvalidSnapshot`] if anything is missing, or another error if the database cannot be
+    /// read.
+    pub fn check_complete(&self) -> Result<(), StorageError> {
         let mut missing = None;
         self.database.for_each(Column::Meta, meta::MISSING_PART, |key, _| {
             missing = Some(alloy_primitives::hex::encode(key.get(meta::MISSING_PART.len()..).unwrap_or_default()));
             Ok(false)
         })?;
-        if let Some(place) = missing {
-            return Err(StorageError::Unproved { reason: format!("a part of the state is missing, at {place}") });
+        if let Some(position) = missing {
+            return Err(StorageError::InvalidSnapshot { reason: format!("the state part at {position} is missing") });
         }
         if let Some(code) = self.missing_code()?.first() {
-            return Err(StorageError::Unproved { reason: format!("the code {code} is missing") });
+            return Err(StorageError::InvalidSnapshot { reason: format!("the code {code} is missing") });
         }
         Ok(())
     }
 
-    /// Hashes of code that accounts name and that is not there, the first 1,024.
+    /// Returns up to 1,024 hashes of code that accounts reference but that is missing.
     ///
     /// # Errors
-    /// A record cannot be read.
+    /// Returns an error if a record cannot be read.
     pub fn missing_code(&self) -> Result<Vec<B256>, StorageError> {
         let (mut seen, mut missing) = (B256Set::default(), Vec::new());
         self.for_each_code(|hash| {
@@ -391,7 +403,7 @@ impl Restore {
         Ok(missing)
     }
 
-    /// Calls `each` with the hash of every account's code until it answers `false`.
+    /// Calls `each` with the code hash of every contract, until it returns `false`.
     fn for_each_code(&self, mut each: impl FnMut(B256) -> Result<bool, StorageError>) -> Result<(), StorageError> {
         self.database.for_each(Column::Accounts, &[], |_, record| {
             let hash = decode_account(record)?.code_hash;
@@ -400,25 +412,25 @@ impl Restore {
     }
 }
 
-/// What a part has and the database has not.
-struct Missing {
-    /// Root of the part's trie.
+/// A missing subtrie that a part overlaps.
+struct MissingSubtrie {
+    /// The root of the trie to which the part belongs.
     root: B256,
-    /// All below it; or below the part itself, which is there in part.
-    place: Nibbles,
+    /// The path of the missing subtrie, or the part's own path if the part is partially present.
+    position: Nibbles,
     is_partial: bool,
 }
 
 fn put_missing(
-    batch: &mut Batch<'_>,
+    batch: &mut DatabaseBatch<'_>,
     owner: Option<&Address>,
-    place: &Nibbles,
+    position: &Nibbles,
     root: &B256,
 ) -> Result<(), StorageError> {
-    batch.put(Column::Meta, &missing_key(owner, place), root.as_slice())
+    batch.put(Column::Meta, &missing_key(owner, position), root.as_slice())
 }
 
-/// "part" and the place: what lies below begins with its key.
+/// Returns the `part` marker key for a position. It is a prefix of the keys of all positions below it.
 fn missing_key(owner: Option<&Address>, path: &Nibbles) -> Vec<u8> {
-    [meta::MISSING_PART, &place(owner, path)].concat()
+    [meta::MISSING_PART, &position(owner, path)].concat()
 }

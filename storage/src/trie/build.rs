@@ -1,11 +1,11 @@
-//! Building a subtrie out of new leaves, where there was nothing, or one leaf or extension that they split.
-use super::subtrie::{Change, Nodes, Subtrie, by_child, child_path};
+//! Builds a subtrie from new leaves, either in an empty position or by splitting an existing leaf or extension.
+use super::subtrie::{KeyChange, Subtrie, TrieEditor, by_child, child_path};
 use alloy_trie::nodes::RlpNode;
 use std::borrow::Cow;
 
-/// All of `leaves` (sorted, none of them deletes) and `old` in one subtrie. `old` is what was there before; no leaf has
-/// its path or lies below it.
-pub(super) fn build<'a>(nodes: &mut Nodes<'_>, leaves: &[Change<'a>], old: Subtrie<'a>) -> Subtrie<'a> {
+/// Combines `leaves`, which are sorted and contain no deletions, with the existing subtrie `old`. No leaf may be at or
+/// below the path of `old`.
+pub(super) fn build<'a>(nodes: &mut TrieEditor<'_>, leaves: &[KeyChange<'a>], old: Subtrie<'a>) -> Subtrie<'a> {
     let (first, last) = match (leaves, &old) {
         ([], _) => return old,
         ([leaf], Subtrie::Empty) => return Subtrie::Leaf { path: leaf.path, value: leaf.value.into() },
@@ -19,7 +19,7 @@ pub(super) fn build<'a>(nodes: &mut Nodes<'_>, leaves: &[Change<'a>], old: Subtr
     let depth = old_path.map_or(shared, |path| shared.min(first.path.common_prefix_length(&path)));
     let path = first.path.slice(..depth);
 
-    // Keys of different lengths occur in Ethereum's trie tests only: one may end at the branch.
+    // A key can end at a branch only if keys differ in length, which occurs only in Ethereum's trie tests.
     let (value_here, below) = match leaves {
         [here, below @ ..] if here.path.len() == depth => (here.value, below),
         _ => (&[][..], leaves),
@@ -35,19 +35,20 @@ pub(super) fn build<'a>(nodes: &mut Nodes<'_>, leaves: &[Change<'a>], old: Subtr
             }
         }
         Some(Some(nibble)) => {
-            let beside = groups.iter().position(|group| group.nibble == nibble).map(|index| groups.remove(index));
-            let subtrie = match beside {
+            let sibling_group =
+                groups.iter().position(|group| group.nibble == nibble).map(|index| groups.remove(index));
+            let subtrie = match sibling_group {
                 Some(group) => build(nodes, group.changes, old),
                 None => old,
             };
-            set(&mut children, nibble, nodes.hang(&child_path(&path, nibble), &[], &subtrie));
+            set(&mut children, nibble, nodes.attach(&child_path(&path, nibble), &[], &subtrie));
         }
     }
-    let hung = nodes.for_each_child(&groups, |nodes, group| {
+    let attached = nodes.for_each_child(&groups, |nodes, group| {
         let subtrie = build(nodes, group.changes, Subtrie::Empty);
-        nodes.hang(&group.at, &[], &subtrie)
+        nodes.attach(&group.at, &[], &subtrie)
     });
-    for (group, node) in groups.iter().zip(hung) {
+    for (group, node) in groups.iter().zip(attached) {
         set(&mut children, group.nibble, node);
     }
     let node = nodes.branch(&path, &children.each_ref().map(|child| child.as_slice()), &value);

@@ -1,70 +1,70 @@
-//! [`NodeChanges`]: what a batch does to the stored nodes of one trie.
+//! Defines [`NodeChanges`], the effect of a batch on the stored nodes of one trie.
 use alloy_primitives::{B256, Bytes};
 use alloy_trie::Nibbles;
 
-/// One stored node before and after a batch, as RLP; `None`: there is none. The two differ.
+/// The RLP of a stored node before and after a batch. The two values always differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeChange {
-    /// Where it is stored.
+    /// The path at which the node is stored.
     pub path: Nibbles,
-    /// What the batch replaces or deletes. It was read, so this costs nothing more.
+    /// The previous node, if any. The update has already read it, so it is available at no extra cost.
     pub before: Option<Bytes>,
-    /// What to store; `None` deletes.
+    /// The new node, or `None` to delete the record.
     pub after: Option<Bytes>,
-    /// Hash of `after`, if it is a branch or an extension, and as such worth to be kept at hand.
+    /// The hash of `after` if it is a branch or extension, which are the nodes worth caching.
     pub inner_hash: Option<B256>,
 }
 
-/// Nodes to put and to delete, ascending by path, each path once.
+/// The nodes to write and delete, ordered by path, with one entry per path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeChanges {
     changes: Vec<NodeChange>,
 }
 
 impl NodeChanges {
-    /// Brings together what a batch read, wrote and removed at each path.
+    /// Merges the reads, writes and removals that a batch recorded at each path.
     pub(super) fn from_events(mut events: Vec<(Nibbles, NodeEvent)>) -> Self {
         sort(&mut events);
         let mut changes = Vec::with_capacity(events.len());
         let mut events = events.into_iter().peekable();
         while let Some((path, first)) = events.next() {
-            let mut outcome = Outcome::default();
-            outcome.add(first);
+            let mut merged = MergedEvents::default();
+            merged.add(first);
             while let Some((_, event)) = events.next_if(|(next, _)| *next == path) {
-                outcome.add(event);
+                merged.add(event);
             }
-            if outcome.changed {
-                changes.push(outcome.change(path));
+            if merged.changed {
+                changes.push(merged.change(path));
             }
         }
         Self { changes }
     }
 
-    /// What happens to the node at `path`: `None` if it is untouched, `Some(None)` if it is deleted.
+    /// Returns the change to the node at `path`, or `None` if the node is unchanged.
     #[must_use]
-    pub fn get(&self, path: &Nibbles) -> Option<Option<&Bytes>> {
+    pub fn get(&self, path: &Nibbles) -> Option<&NodeChange> {
         let index = self.changes.binary_search_by(|change| change.path.cmp(path)).ok()?;
-        self.changes.get(index).map(|change| change.after.as_ref())
+        self.changes.get(index)
     }
 
-    /// What to store (or `None`: to delete) by path, ascending.
+    /// Returns each changed path with its new node, or `None` for a deletion, in ascending order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Nibbles, Option<&Bytes>)> {
         self.changes.iter().map(|change| (&change.path, change.after.as_ref()))
     }
 
-    /// All changes with what was there before, ascending by path.
+    /// Returns all changes, including the previous nodes, ordered by path.
     #[must_use]
     pub fn into_changes(self) -> Vec<NodeChange> {
         self.changes
     }
 
-    /// How many nodes change.
+    /// Returns the number of changed nodes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.changes.len()
     }
 
-    /// Whether nothing changes.
+    /// Returns whether no node changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
@@ -80,25 +80,25 @@ impl IntoIterator for NodeChanges {
     }
 }
 
-/// What happened at a path in the course of a batch.
+/// An operation that a batch performed at one path.
 pub(super) enum NodeEvent {
-    /// This was stored there.
+    /// This node was previously stored at the path.
     Read(Bytes),
-    /// This shall be stored there, whether or not the path was vacated as well; with the hash, if it is no leaf.
+    /// This node is stored at the path, overriding any `Vacate`. The hash is set for branches and extensions.
     Write(Bytes, Option<B256>),
-    /// Nothing hangs there any more, or nothing that has a record.
+    /// The path no longer has a node with its own record.
     Vacate,
 }
 
 #[derive(Default)]
-struct Outcome {
+struct MergedEvents {
     before: Option<Bytes>,
     after: Option<Bytes>,
     inner_hash: Option<B256>,
     changed: bool,
 }
 
-impl Outcome {
+impl MergedEvents {
     fn add(&mut self, event: NodeEvent) {
         match event {
             NodeEvent::Read(rlp) => self.before = Some(rlp),
@@ -114,7 +114,7 @@ impl Outcome {
     }
 }
 
-/// By path; stable, because it then only merges runs where subtries were sorted before.
+/// Sorts events by path. The stable sort only needs to merge the runs that subtries have already sorted.
 pub(super) fn sort(events: &mut [(Nibbles, NodeEvent)]) {
     events.sort_by_key(|event| event.0);
 }

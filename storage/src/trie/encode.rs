@@ -1,10 +1,10 @@
-//! Encoding of trie nodes into a buffer that is used again and again.
+//! Encodes trie nodes into a reusable buffer.
 use super::node::HASHED_RLP_BYTES_MIN;
 use alloy_primitives::keccak256;
 use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header, length_of_length};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 
-/// Leaf: what follows nibble `depth` of its key, and its value.
+/// Encodes a leaf with the part of its key after nibble `depth`.
 pub(super) fn leaf(out: &mut Vec<u8>, path: &Nibbles, depth: usize, value: &[u8]) {
     let suffix = path.slice(depth.min(path.len())..);
     list_header(out, hex_prefix_length(&suffix).saturating_add(value.length()));
@@ -12,7 +12,7 @@ pub(super) fn leaf(out: &mut Vec<u8>, path: &Nibbles, depth: usize, value: &[u8]
     value.encode(out);
 }
 
-/// Extension from nibble `depth` to the branch at `path`.
+/// Encodes an extension from nibble `depth` to the branch at `path`.
 pub(super) fn extension(out: &mut Vec<u8>, path: &Nibbles, depth: usize, child: &RlpNode) {
     let prefix = path.slice(depth.min(path.len())..);
     list_header(out, hex_prefix_length(&prefix).saturating_add(child.len()));
@@ -20,7 +20,7 @@ pub(super) fn extension(out: &mut Vec<u8>, path: &Nibbles, depth: usize, child: 
     out.extend_from_slice(child);
 }
 
-/// Branch of raw references (empty: no child); an empty value is none.
+/// Encodes a branch from raw child references. An empty slice means no child or no value.
 pub(super) fn branch(out: &mut Vec<u8>, children: &[&[u8]; 16], value: &[u8]) {
     let payload = children.iter().fold(value.length(), |sum, child| sum.saturating_add(child.len().max(1)));
     list_header(out, payload);
@@ -34,7 +34,8 @@ pub(super) fn branch(out: &mut Vec<u8>, children: &[&[u8]; 16], value: &[u8]) {
     value.encode(out);
 }
 
-/// How a parent names a node of that RLP: by hash, or whole if it is short. The root is always named by its hash.
+/// Returns the reference that a parent stores for a node: its hash, or the node itself if it is short. The root is
+/// always hashed.
 pub(super) fn reference(rlp: &[u8], is_root: bool) -> RlpNode {
     if is_root && rlp.len() < HASHED_RLP_BYTES_MIN {
         return RlpNode::word_rlp(&keccak256(rlp));
@@ -48,7 +49,7 @@ fn list_header(out: &mut Vec<u8>, payload_length: usize) {
     Header { list: true, payload_length }.encode(out);
 }
 
-/// Bytes of the RLP of the hex-prefix encoding. A single byte of it is below 0x80 and thus its own RLP.
+/// Returns the RLP length of the hex-prefix encoding. A one-byte encoding is below 0x80 and needs no RLP header.
 fn hex_prefix_length(nibbles: &Nibbles) -> usize {
     match nibbles.len() / 2 {
         0 => 1,
@@ -56,11 +57,11 @@ fn hex_prefix_length(nibbles: &Nibbles) -> usize {
     }
 }
 
-/// Yellow Paper, appendix C, as an RLP string.
+/// Writes the hex-prefix encoding (Yellow Paper, appendix C) as an RLP string.
 fn hex_prefix(out: &mut Vec<u8>, nibbles: &Nibbles, is_leaf: bool) {
     let pairs = nibbles.len() / 2;
     if pairs > 0 {
-        // One flag byte and at most 32 pairs: always a short string.
+        // One flag byte and at most 32 pairs always form a short string.
         out.push(EMPTY_STRING_CODE.saturating_add(pairs.saturating_add(1) as u8));
     }
     let flag = if is_leaf { 0x20 } else { 0x00 };

@@ -1,48 +1,50 @@
-//! Decoding of trie nodes (Yellow Paper, appendix D), borrowing from their RLP.
+//! Zero-copy decoding of trie nodes (Yellow Paper, appendix D).
 use alloy_primitives::B256;
 use alloy_rlp::Header;
 use alloy_trie::Nibbles;
 
-/// Nibbles in a key of 32 bytes: no path is longer.
+/// The maximum path length, which is the number of nibbles in a 32-byte key.
 pub(super) const PATH_NIBBLES_MAX: usize = 64;
-/// RLP shorter than this is embedded in the parent instead of being named by its hash.
+/// The minimum RLP length of a node that is referenced by hash. Shorter nodes are embedded in their parent.
 pub(super) const HASHED_RLP_BYTES_MIN: usize = 32;
-/// A reference by hash: the string header and 32 bytes.
+/// The length of a hash reference: an RLP string header and 32 bytes.
 const HASH_REFERENCE_BYTES: usize = 33;
 
-/// One decoded node. A child is kept as its raw reference: nothing if absent, the RLP of a 32-byte hash, or an
-/// embedded node. Lives on the stack while one node is looked at: boxing the large one would only cost.
-pub(super) enum Node<'a> {
-    /// The rest of the key, and its value.
+/// A decoded trie node.
+///
+/// A child is represented by its raw reference: an empty slice, the RLP of a 32-byte hash, or an embedded node. The
+/// value only lives briefly on the stack, so boxing the large variant would not pay off.
+pub(super) enum TrieNode<'a> {
+    /// A leaf with the remainder of its key and its value.
     Leaf { suffix: Nibbles, value: &'a [u8] },
-    /// Nibbles that all keys below share, and the branch below.
+    /// An extension with the nibbles that all keys below it share, and the branch that it leads to.
     Extension { prefix: Nibbles, child: &'a [u8] },
-    /// A fork.
+    /// A branch.
     Branch(Branch<'a>),
 }
 
-/// A fork: a child for each next nibble, and the value of the key that ends here (32-byte keys never do).
+/// A branch with one child per nibble, and the value of a key that ends here, which 32-byte keys never do.
 pub(super) struct Branch<'a> {
     pub(super) children: [&'a [u8]; 16],
     pub(super) value: &'a [u8],
 }
 
 impl<'a> Branch<'a> {
-    /// The reference to a child, empty if there is none.
+    /// Returns the reference to a child, which is empty if there is no child.
     pub(super) fn child(&self, nibble: u8) -> &'a [u8] {
         self.children.get(usize::from(nibble)).copied().unwrap_or_default()
     }
 }
 
-impl<'a> Node<'a> {
-    /// Decodes the node that sits at depth `depth` (nibbles above it).
+impl<'a> TrieNode<'a> {
+    /// Decodes a node whose path has `depth` nibbles.
     ///
     /// # Errors
-    /// What is wrong with it, as the end of a sentence.
+    /// Returns a predicate that completes the sentence "the node ...".
     pub(super) fn decode(mut rlp: &'a [u8], depth: usize) -> Result<Self, &'static str> {
         let mut items = match read_item(&mut rlp)? {
-            Item { list: true, payload, .. } if rlp.is_empty() => payload,
-            _ => return Err("is not one RLP list"),
+            RlpItem { list: true, payload, .. } if rlp.is_empty() => payload,
+            _ => return Err("is not a single RLP list"),
         };
         let first = read_item(&mut items)?;
         let second = read_item(&mut items)?;
@@ -53,7 +55,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    fn decode_short(key: &Item<'a>, content: &Item<'a>, depth: usize) -> Result<Self, &'static str> {
+    fn decode_short(key: &RlpItem<'a>, content: &RlpItem<'a>, depth: usize) -> Result<Self, &'static str> {
         if key.list {
             return Err("has a list for its partial key");
         }
@@ -61,7 +63,7 @@ impl<'a> Node<'a> {
         let end = depth.saturating_add(nibbles.len());
         if is_leaf {
             if end > PATH_NIBBLES_MAX {
-                return Err("is a leaf with too long a key");
+                return Err("is a leaf whose key is too long");
             }
             if content.list || content.payload.is_empty() {
                 return Err("is a leaf without a value");
@@ -78,13 +80,13 @@ impl<'a> Node<'a> {
     }
 
     fn decode_branch(
-        first: Item<'a>,
-        second: Item<'a>,
+        first: RlpItem<'a>,
+        second: RlpItem<'a>,
         mut items: &'a [u8],
         depth: usize,
     ) -> Result<Self, &'static str> {
         if depth >= PATH_NIBBLES_MAX {
-            return Err("is a branch below the end of all keys");
+            return Err("is a branch below the maximum depth");
         }
         let mut children: [&[u8]; 16] = [&[]; 16];
         let (head, tail) = children.split_at_mut(2);
@@ -93,29 +95,29 @@ impl<'a> Node<'a> {
             *child = read_item(&mut items)?.reference()?;
         }
         match read_item(&mut items)? {
-            Item { list: false, payload, .. } if items.is_empty() => {
+            RlpItem { list: false, payload, .. } if items.is_empty() => {
                 Ok(Self::Branch(Branch { children, value: payload }))
             }
-            _ => Err("is a list of neither 2 nor 17 fitting items"),
+            _ => Err("is not a list of 2 or 17 valid items"),
         }
     }
 }
 
-/// The hash in a reference, `None` if the child is absent or embedded.
-pub(super) fn hash_of(reference: &[u8]) -> Option<&B256> {
+/// Returns the hash in a reference, or `None` if the child is absent or embedded.
+pub(super) fn reference_hash(reference: &[u8]) -> Option<&B256> {
     let hash = (reference.len() == HASH_REFERENCE_BYTES).then(|| reference.get(1..)).flatten()?;
     hash.try_into().ok()
 }
 
-struct Item<'a> {
+struct RlpItem<'a> {
     list: bool,
-    /// With its header.
+    /// The item including its RLP header.
     raw: &'a [u8],
     payload: &'a [u8],
 }
 
-impl<'a> Item<'a> {
-    /// This item as a reference to a child.
+impl<'a> RlpItem<'a> {
+    /// Interprets the item as a child reference.
     fn reference(&self) -> Result<&'a [u8], &'static str> {
         match (self.list, self.payload.len()) {
             (false, 0) => Ok(&[]),
@@ -126,16 +128,16 @@ impl<'a> Item<'a> {
     }
 }
 
-fn read_item<'a>(rest: &mut &'a [u8]) -> Result<Item<'a>, &'static str> {
+fn read_item<'a>(rest: &mut &'a [u8]) -> Result<RlpItem<'a>, &'static str> {
     let start = *rest;
     let header = Header::decode(rest).map_err(|_| "is not canonical RLP")?;
     let (payload, after) = rest.split_at_checked(header.payload_length).ok_or("is truncated")?;
     *rest = after;
     let raw = start.get(..start.len().saturating_sub(after.len())).ok_or("is truncated")?;
-    Ok(Item { list: header.list, raw, payload })
+    Ok(RlpItem { list: header.list, raw, payload })
 }
 
-/// Yellow Paper, appendix C: the flag nibble says leaf or extension and whether the length is odd.
+/// Decodes a hex-prefix path (Yellow Paper, appendix C), and returns it with whether it belongs to a leaf.
 fn decode_hex_prefix(packed: &[u8]) -> Result<(Nibbles, bool), &'static str> {
     let Some((&first, rest)) = packed.split_first() else { return Err("has an empty partial key") };
     let mut nibbles = Nibbles::new();

@@ -1,39 +1,40 @@
-//! Parts of a trie that prove themselves: all leaves below a path, with the nodes above them.
+//! Verifiable parts of a trie: all leaves below a path, with the nodes above them as proof.
 //!
 //! ```text
-//! root ── node ── node ──┬── part: its leaves, sorted, build a subtrie again
-//!   └───── proof ─────┘  │   whose hash the last node above it names, or they are not all that there are
-//!                        └── beside: other children on the way, which are parts of their own
+//! root ── node ── node ──┬── part: the sorted leaves rebuild a subtrie, whose hash must
+//!   └───── proof ─────┘  │   match the reference in the last proof node
+//!                        └── siblings: the other children along the path, which are separate parts
 //! ```
-//! Whoever knows the root needs to trust nobody for a part, and knows what is still missing.
+//!
+//! A verifier that knows the root can accept a part from an untrusted source, and learns which parts are still missing.
 use super::{
     EMPTY_ROOT_HASH, NodeReader,
     build::build,
     changes::NodeEvent,
-    node::{Node, hash_of},
+    node::{TrieNode, reference_hash},
     source::{NoNodes, NodeRlp, NodeSource},
-    subtrie::{Change, Nodes, Subtrie, child_path, lies_below},
+    subtrie::{KeyChange, Subtrie, TrieEditor, child_path, has_prefix},
 };
 use crate::StorageError;
 use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 
-/// A part that is what the root commits to.
+/// A part that has been verified against the root.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProvedPart {
-    /// Where it hangs: all keys that begin so are in it.
-    pub at: Nibbles,
-    /// Children of the branches above it that have leaves of their own.
-    pub beside: Vec<Nibbles>,
-    /// Nodes with a record of their own, those above the part included.
+pub struct VerifiedPart {
+    /// The path of the subtrie. The part contains all keys with this prefix.
+    pub path: Nibbles,
+    /// The paths of the other nonempty children of the branches above the part.
+    pub siblings: Vec<Nibbles>,
+    /// The nodes that have their own record, including the proof nodes.
     pub nodes: Vec<(Nibbles, Bytes)>,
 }
 
-/// The nodes above the part of the trie that lies below `path`, from the root down, as RLP.
+/// Returns the RLP of the nodes above the subtrie at `path`, from the root down.
 ///
 /// # Errors
-/// [`StorageError::Damaged`] if a node on the way is missing, malformed or not what its parent names; whatever the
-/// reader says.
+/// Returns [`StorageError::Corrupt`] if a node is missing, malformed or has the wrong hash. Errors from the reader are
+/// propagated.
 pub fn prove_part(
     reader: &dyn NodeReader,
     owner: Option<&B256>,
@@ -43,75 +44,76 @@ pub fn prove_part(
     let source = NodeSource::new(reader, owner);
     let mut proof = Vec::new();
     let (mut at, mut reference) = (Nibbles::new(), reference_of(root));
-    while at.len() < path.len() && hash_of(&reference).is_some() {
+    while at.len() < path.len() && reference_hash(&reference).is_some() {
         let NodeRlp::Stored(rlp) = source.resolve(&at, &reference)? else { break };
-        let Some((below, child)) = way(&source.decode(&at, &rlp)?, &at, path) else { break };
+        let Some((below, child)) = child_toward(&source.decode(&at, &rlp)?, &at, path) else { break };
         (at, reference) = (below, source.reference(&below, child)?);
         proof.push(rlp);
     }
     Ok(proof)
 }
 
-/// Checks that `leaves`, ascending by key, are all that the trie with this root has in the part of it that lies below `path`.
+/// Verifies that `leaves`, sorted by key, are exactly the leaves below `path` in the trie with this root.
 ///
 /// # Errors
-/// [`StorageError::Unproved`] with what does not hold.
+/// Returns [`StorageError::InvalidSnapshot`] if verification fails.
 pub fn check_part(
     root: B256,
     path: &Nibbles,
     proof: &[Bytes],
     leaves: &[(B256, Vec<u8>)],
-) -> Result<ProvedPart, StorageError> {
-    let refuse = |reason: &str| StorageError::Unproved { reason: reason.into() };
+) -> Result<VerifiedPart, StorageError> {
+    let reject = |reason: &str| StorageError::InvalidSnapshot { reason: reason.into() };
     let (mut at, mut reference) = (Nibbles::new(), reference_of(root));
-    let (mut beside, mut nodes) = (Vec::new(), Vec::new());
+    let (mut siblings, mut nodes) = (Vec::new(), Vec::new());
     for rlp in proof {
-        if hash_of(&reference) != Some(&keccak256(rlp)) {
-            return Err(refuse("a node above it is not what the root leads to"));
+        if reference_hash(&reference) != Some(&keccak256(rlp)) {
+            return Err(reject("a proof node does not match its parent's hash"));
         }
-        let node = Node::decode(rlp, at.len()).map_err(|reason| refuse(&format!("a node above it {reason}")))?;
-        let Some((below, child)) = way(&node, &at, path) else {
-            return Err(refuse("a node above it does not lead to it"));
+        let node = TrieNode::decode(rlp, at.len()).map_err(|reason| reject(&format!("a proof node {reason}")))?;
+        let Some((below, child)) = child_toward(&node, &at, path) else {
+            return Err(reject("a proof node does not lead to the part"));
         };
-        if let Node::Branch(branch) = &node {
+        if let TrieNode::Branch(branch) = &node {
             let children = (0u8..).zip(branch.children).filter(|(_, child)| !child.is_empty());
-            beside.extend(children.map(|(nibble, _)| child_path(&at, nibble)).filter(|place| *place != below));
+            siblings.extend(children.map(|(nibble, _)| child_path(&at, nibble)).filter(|sibling| *sibling != below));
         }
         nodes.push((at, rlp.clone()));
-        reference = RlpNode::from_raw(child).ok_or_else(|| refuse("a node above it has too long a reference"))?;
+        reference = RlpNode::from_raw(child).ok_or_else(|| reject("a proof node has an oversized reference"))?;
         at = below;
     }
 
     let changes: Vec<_> =
-        leaves.iter().map(|(key, value)| Change::new(Nibbles::unpack_array(key), None, Some(value))).collect();
-    let is_sorted = changes.is_sorted_by(|one, next| one.path < next.path);
-    if !is_sorted || [changes.first(), changes.last()].into_iter().flatten().any(|leaf| !lies_below(&leaf.path, &at)) {
-        return Err(refuse("its leaves are not in order, or lie elsewhere"));
+        leaves.iter().map(|(key, value)| KeyChange::new(Nibbles::unpack_array(key), None, Some(value))).collect();
+    let is_sorted = changes.is_sorted_by(|previous, next| previous.path < next.path);
+    if !is_sorted || [changes.first(), changes.last()].into_iter().flatten().any(|leaf| !has_prefix(&leaf.path, &at)) {
+        return Err(reject("the leaves are unsorted or outside the part"));
     }
-    let mut built = Nodes::new(NodeSource::new(&NoNodes, None), changes.len());
+    let mut built = TrieEditor::new(NodeSource::new(&NoNodes, None), changes.len());
     let subtrie = build(&mut built, &changes, Subtrie::Empty);
-    if built.hang(&at, &[], &subtrie).as_slice() != reference.as_slice() {
-        return Err(refuse("its leaves are not those that the root commits to"));
+    if built.attach(&at, &[], &subtrie).as_slice() != reference.as_slice() {
+        return Err(reject("the leaves do not match the root"));
     }
     nodes.extend(built.into_events().into_iter().filter_map(|(path, event)| match event {
         NodeEvent::Write(rlp, _) => Some((path, rlp)),
         NodeEvent::Read(_) | NodeEvent::Vacate => None,
     }));
-    Ok(ProvedPart { at, beside, nodes })
+    Ok(VerifiedPart { path: at, siblings, nodes })
 }
 
 fn reference_of(root: B256) -> RlpNode {
     if root == EMPTY_ROOT_HASH { RlpNode::default() } else { RlpNode::word_rlp(&root) }
 }
 
-/// Where the way to `path` goes on behind the node at `at`; `None`: the node is part of what lies below `path`.
-fn way<'a>(node: &Node<'a>, at: &Nibbles, path: &Nibbles) -> Option<(Nibbles, &'a [u8])> {
+/// Returns the path and reference of the child that leads to `path` from the node at `at`. Returns `None` if the node
+/// itself belongs to the part.
+fn child_toward<'a>(node: &TrieNode<'a>, at: &Nibbles, path: &Nibbles) -> Option<(Nibbles, &'a [u8])> {
     match node {
-        Node::Leaf { .. } => None,
-        Node::Extension { prefix, child } => {
+        TrieNode::Leaf { .. } => None,
+        TrieNode::Extension { prefix, child } => {
             let below = at.join(prefix);
-            (path.len() > below.len() && lies_below(path, &below)).then_some((below, *child))
+            (path.len() > below.len() && has_prefix(path, &below)).then_some((below, *child))
         }
-        Node::Branch(branch) => path.get(at.len()).map(|nibble| (child_path(at, nibble), branch.child(nibble))),
+        TrieNode::Branch(branch) => path.get(at.len()).map(|nibble| (child_path(at, nibble), branch.child(nibble))),
     }
 }

@@ -1,20 +1,22 @@
-//! [`prove`]: the nodes that show what a key has.
+//! Generates Merkle proofs.
 use super::{
     EMPTY_ROOT_HASH, NodeReader,
-    node::Node,
+    node::TrieNode,
     source::{NodeRlp, NodeSource},
-    subtrie::{child_path, lies_below},
+    subtrie::{child_path, has_prefix},
 };
 use crate::StorageError;
 use alloy_primitives::{B256, Bytes};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 
-/// The nodes from the root down to where `key` is or would be, each as its RLP; a node that is embedded in its parent
-/// is not listed again. Empty for an empty trie. Their hashes prove the key's value, or that it has none (EIP-1186).
+/// Returns the proof of the value or absence of `key` (EIP-1186).
+///
+/// The proof lists the RLP of each node from the root toward the key, except for embedded nodes. It is empty for an
+/// empty trie.
 ///
 /// # Errors
-/// [`StorageError::Damaged`] if a node on the way is missing, malformed or not what its parent names; whatever the
-/// reader says.
+/// Returns [`StorageError::Corrupt`] if a node is missing, malformed or has the wrong hash. Errors from the reader are
+/// propagated.
 pub fn prove(reader: &dyn NodeReader, owner: Option<&B256>, root: B256, key: B256) -> Result<Vec<Bytes>, StorageError> {
     let mut proof = Vec::new();
     if root == EMPTY_ROOT_HASH {
@@ -27,12 +29,12 @@ pub fn prove(reader: &dyn NodeReader, owner: Option<&B256>, root: B256, key: B25
     loop {
         let rlp = source.resolve(&at, &reference)?;
         let below = match source.decode(&at, rlp.as_ref())? {
-            Node::Leaf { .. } => None,
-            Node::Extension { prefix, child } => {
+            TrieNode::Leaf { .. } => None,
+            TrieNode::Extension { prefix, child } => {
                 let path = at.join(&prefix);
-                if lies_below(&key, &path) { Some((path, source.reference(&path, child)?)) } else { None }
+                if has_prefix(&key, &path) { Some((path, source.reference(&path, child)?)) } else { None }
             }
-            Node::Branch(branch) => match key.get(at.len()) {
+            TrieNode::Branch(branch) => match key.get(at.len()) {
                 Some(nibble) if !branch.child(nibble).is_empty() => {
                     let path = child_path(&at, nibble);
                     Some((path, source.reference(&path, branch.child(nibble))?))

@@ -1,7 +1,7 @@
-//! Loading of nodes, with the check that they are what their parent says.
+//! Loads trie nodes and verifies them against their parents' hashes.
 use super::{
     NodeReader,
-    node::{Node, hash_of},
+    node::{TrieNode, reference_hash},
 };
 use crate::StorageError;
 use alloy_primitives::{B256, Bytes, keccak256};
@@ -19,67 +19,69 @@ impl<'a> NodeSource<'a> {
         Self { reader, owner }
     }
 
-    /// The RLP behind a reference that is not empty: the record at `at` if it names a hash, else the reference itself.
+    /// Resolves a nonempty reference to the record at `at` if it is a hash, or to the embedded node otherwise.
     ///
     /// # Errors
-    /// [`StorageError::Damaged`] if the record is missing or has another hash; whatever the reader says.
+    /// Returns [`StorageError::Corrupt`] if the record is missing or has the wrong hash. Errors from the reader are
+    /// propagated.
     pub(super) fn resolve<'r>(&self, at: &Nibbles, reference: &'r [u8]) -> Result<NodeRlp<'r>, StorageError> {
-        let Some(hash) = hash_of(reference) else { return Ok(NodeRlp::Embedded(reference)) };
+        let Some(hash) = reference_hash(reference) else { return Ok(NodeRlp::Embedded(reference)) };
         match self.cached(at, hash) {
             Some(rlp) => Ok(NodeRlp::Stored(rlp)),
             None => self.read(at, hash).map(NodeRlp::Stored),
         }
     }
 
-    /// The RLP of that hash, if the reader has it at hand.
+    /// Returns the node with this hash if the reader has cached it.
     pub(super) fn cached(&self, at: &Nibbles, hash: &B256) -> Option<Bytes> {
         self.reader.cached(self.owner, at, hash)
     }
 
-    /// The record at `at`.
+    /// Reads and verifies the record at `at`.
     ///
     /// # Errors
-    /// [`StorageError::Damaged`] if it is missing or has another hash; whatever the reader says.
+    /// Returns [`StorageError::Corrupt`] if the record is missing or has the wrong hash. Errors from the reader are
+    /// propagated.
     pub(super) fn read(&self, at: &Nibbles, hash: &B256) -> Result<Bytes, StorageError> {
         let Some(rlp) = self.reader.node(self.owner, at)? else {
-            return Err(self.damaged(at, &format!("is missing: its parent names {hash}")));
+            return Err(self.corrupt(at, &format!("is missing: its parent references {hash}")));
         };
         let found = keccak256(&rlp);
         if found != *hash {
-            return Err(self.damaged(at, &format!("has hash {found}, its parent names {hash}")));
+            return Err(self.corrupt(at, &format!("has hash {found}, but its parent references {hash}")));
         }
-        self.reader.keep(self.owner, at, hash, &rlp);
+        self.reader.offer_to_cache(self.owner, at, hash, &rlp);
         Ok(rlp)
     }
 
     /// Decodes the node at `at`.
     ///
     /// # Errors
-    /// [`StorageError::Damaged`] if it is no trie node or does not fit there.
-    pub(super) fn decode<'r>(&self, at: &Nibbles, rlp: &'r [u8]) -> Result<Node<'r>, StorageError> {
-        Node::decode(rlp, at.len()).map_err(|reason| self.damaged(at, reason))
+    /// Returns [`StorageError::Corrupt`] if the RLP is not a valid node at this depth.
+    pub(super) fn decode<'r>(&self, at: &Nibbles, rlp: &'r [u8]) -> Result<TrieNode<'r>, StorageError> {
+        TrieNode::decode(rlp, at.len()).map_err(|reason| self.corrupt(at, reason))
     }
 
-    /// A reference in a form that outlives its parent's RLP.
+    /// Copies a reference so that it outlives its parent's RLP.
     ///
     /// # Errors
-    /// [`StorageError::Damaged`] if it is too long for one.
+    /// Returns [`StorageError::Corrupt`] if the reference is too long.
     pub(super) fn reference(&self, at: &Nibbles, reference: &[u8]) -> Result<RlpNode, StorageError> {
-        RlpNode::from_raw(reference).ok_or_else(|| self.damaged(at, "has too long a reference"))
+        RlpNode::from_raw(reference).ok_or_else(|| self.corrupt(at, "has an oversized reference"))
     }
 
-    /// `reason` ends the sentence "the node at path ...".
-    fn damaged(&self, at: &Nibbles, reason: &str) -> StorageError {
+    /// Builds a corruption error. `reason` completes the sentence "the node at path ...".
+    fn corrupt(&self, at: &Nibbles, reason: &str) -> StorageError {
         let path: String = at.iter().filter_map(|nibble| char::from_digit(u32::from(nibble), 16)).collect();
-        let (column, of) = match self.owner {
+        let (column, account) = match self.owner {
             Some(owner) => ("storage_trie", format!(" of account hash {owner}")),
             None => ("account_trie", String::new()),
         };
-        StorageError::Damaged { column, reason: format!("the node at path 0x{path}{of} {reason}") }
+        StorageError::Corrupt { column, reason: format!("the node at path 0x{path}{account} {reason}") }
     }
 }
 
-/// The nodes of an empty trie.
+/// A [`NodeReader`] for an empty trie.
 pub(crate) struct NoNodes;
 
 impl NodeReader for NoNodes {
@@ -88,7 +90,7 @@ impl NodeReader for NoNodes {
     }
 }
 
-/// RLP of a node, and whether it has a record of its own.
+/// The RLP of a node, which either has its own record or is embedded in its parent.
 pub(super) enum NodeRlp<'r> {
     Stored(Bytes),
     Embedded(&'r [u8]),

@@ -1,8 +1,8 @@
-//! [`Subtrie`]: everything below one position, before it is known how it hangs there, and [`Nodes`], which hangs it.
+//! Defines [`Subtrie`], a detached part of a trie, and [`TrieEditor`], which attaches it at a position.
 use super::{
     changes::{NodeEvent, sort},
     encode,
-    node::hash_of,
+    node::reference_hash,
     source::{NodeRlp, NodeSource},
 };
 use crate::StorageError;
@@ -11,31 +11,33 @@ use alloy_trie::{Nibbles, nodes::RlpNode};
 use rayon::prelude::*;
 use std::borrow::Cow;
 
-/// From this many changes on, the children of a branch are worked on in parallel: some 50 us of work a child,
-/// far more than handing it to another thread costs.
+/// The minimum number of changes for updating a branch's children in parallel. Each child then takes about 50 µs, which
+/// far exceeds the cost of dispatching it to another thread.
 const PARALLEL_CHANGES_MIN: usize = 256;
 
-/// Usual for a large batch: a leaf and a part of a branch, read and written.
+/// The typical number of node events per change in a large batch: a leaf and a share of a branch, each read and
+/// written.
 const EVENTS_PER_CHANGE: usize = 3;
 
-/// One key's new value; an empty one deletes, since tries cannot hold it.
+/// The new value of one key. An empty value deletes the key, because a trie cannot store empty values.
 #[derive(Clone, Copy)]
-pub(super) struct Change<'a> {
+pub(super) struct KeyChange<'a> {
     pub(super) path: Nibbles,
     pub(super) value: &'a [u8],
-    /// What it has so far; empty if it has none or the caller does not know.
+    /// The previous value, which is empty if the key did not exist or the caller does not know it.
     pub(super) before: &'a [u8],
 }
 
-impl<'a> Change<'a> {
+impl<'a> KeyChange<'a> {
     pub(super) fn new(path: Nibbles, before: Option<&'a [u8]>, after: Option<&'a [u8]>) -> Self {
         Self { path, value: after.unwrap_or_default(), before: before.unwrap_or_default() }
     }
 }
 
-/// All keys below a position. Paths are absolute: the same subtrie fits wherever a split or a collapse moves it to, and
-/// only when it is hung up is it decided what is written there. (A branch's own path never changes; if it is longer
-/// than the position, an extension leads to it.)
+/// The keys below a position, detached from their parent.
+///
+/// Paths are absolute, so a subtrie remains valid wherever a split or collapse moves it. Its top node is only encoded
+/// when it is attached. A branch's path never changes, and an extension leads to it if it is attached higher up.
 pub(super) enum Subtrie<'a> {
     Empty,
     Leaf { path: Nibbles, value: Cow<'a, [u8]> },
@@ -47,22 +49,22 @@ impl Subtrie<'_> {
         matches!(self, Self::Empty)
     }
 
-    /// Whether this leaves a record at `at` before it is hung up: only a branch there does.
+    /// Returns whether the detached subtrie has a record at `at`, which only a hashed branch at that path does.
     fn has_record_at(&self, at: &Nibbles) -> bool {
         matches!(self, Self::Branch { path, node } if path == at && node.is_hash())
     }
 }
 
-/// Reads and writes nodes: encodes and hashes them and keeps account of their records.
-pub(super) struct Nodes<'s> {
+/// The context of a batch update, which reads, encodes and hashes nodes and records the resulting changes.
+pub(super) struct TrieEditor<'s> {
     pub(super) source: NodeSource<'s>,
-    /// In no order; a path may be read, vacated and filled again.
+    /// The node events, unsorted. A path may be read, vacated and written again.
     events: Vec<(Nibbles, NodeEvent)>,
     rlp: Vec<u8>,
 }
 
-impl<'s> Nodes<'s> {
-    /// For a batch of about so many changes.
+impl<'s> TrieEditor<'s> {
+    /// Creates a context with capacity for about `changes` changes.
     pub(super) fn new(source: NodeSource<'s>, changes: usize) -> Self {
         Self { source, events: Vec::with_capacity(changes.saturating_mul(EVENTS_PER_CHANGE)), rlp: Vec::new() }
     }
@@ -71,18 +73,19 @@ impl<'s> Nodes<'s> {
         self.events
     }
 
-    /// The RLP behind a reference that is not empty, on the way to `changes`. Their leaves are not read where it is known
-    /// what they hold.
+    /// Resolves a nonempty reference on the path to `changes`. A leaf whose previous value is known is rebuilt instead
+    /// of read.
     ///
     /// # Errors
-    /// [`StorageError::Damaged`] if the record is missing or has another hash; whatever the reader says.
+    /// Returns [`StorageError::Corrupt`] if the record is missing or has the wrong hash. Errors from the reader are
+    /// propagated.
     pub(super) fn resolve<'r>(
         &mut self,
         at: &Nibbles,
         reference: &'r [u8],
-        changes: &[Change<'_>],
+        changes: &[KeyChange<'_>],
     ) -> Result<NodeRlp<'r>, StorageError> {
-        let Some(hash) = hash_of(reference) else { return Ok(NodeRlp::Embedded(reference)) };
+        let Some(hash) = reference_hash(reference) else { return Ok(NodeRlp::Embedded(reference)) };
         if let Some(rlp) = self.source.cached(at, hash) {
             return Ok(NodeRlp::Stored(rlp));
         }
@@ -95,56 +98,57 @@ impl<'s> Nodes<'s> {
         self.source.read(at, hash).map(NodeRlp::Stored)
     }
 
-    /// Notes what was stored at a path that changes.
+    /// Records the node that was previously stored at a changed path.
     pub(super) fn replaced(&mut self, at: &Nibbles, rlp: NodeRlp<'_>) {
         if let NodeRlp::Stored(rlp) = rlp {
             self.events.push((*at, NodeEvent::Read(rlp)));
         }
     }
 
-    /// Hangs `subtrie` at `at`, where `before` hung, and says how the parent names it (nothing if it is empty).
-    pub(super) fn hang(&mut self, at: &Nibbles, before: &[u8], subtrie: &Subtrie<'_>) -> RlpNode {
+    /// Attaches `subtrie` at `at` in place of the reference `before`. Returns the new reference, which is empty for an
+    /// empty subtrie.
+    pub(super) fn attach(&mut self, at: &Nibbles, before: &[u8], subtrie: &Subtrie<'_>) -> RlpNode {
         let node = match subtrie {
             Subtrie::Empty => RlpNode::default(),
             Subtrie::Leaf { path, value } => {
                 encode::leaf(&mut self.rlp, path, at.len(), value);
-                self.store(at, Kind::Leaf)
+                self.store(at, TrieNodeKind::Leaf)
             }
             Subtrie::Branch { path, node } if path == at => node.clone(),
             Subtrie::Branch { path, node } => {
                 encode::extension(&mut self.rlp, path, at.len(), node);
-                self.store(at, Kind::Inner)
+                self.store(at, TrieNodeKind::Inner)
             }
         };
-        if hash_of(before).is_some() && !node.is_hash() {
+        if reference_hash(before).is_some() && !node.is_hash() {
             self.events.push((*at, NodeEvent::Vacate));
         }
         node
     }
 
-    /// Takes away what hung at `at`; `subtrie`, what has become of it, will hang elsewhere.
+    /// Removes the record that `before` referenced at `at`, because its replacement `subtrie` is attached elsewhere.
     pub(super) fn vacate(&mut self, at: &Nibbles, before: &[u8], subtrie: &Subtrie<'_>) {
-        if hash_of(before).is_some() && !subtrie.has_record_at(at) {
+        if reference_hash(before).is_some() && !subtrie.has_record_at(at) {
             self.events.push((*at, NodeEvent::Vacate));
         }
     }
 
-    /// Writes a branch. Whoever owns its position removes an older record there if this one needs none.
+    /// Writes a branch. If it is embedded, the caller must remove any older record at its path.
     pub(super) fn branch(&mut self, path: &Nibbles, children: &[&[u8]; 16], value: &[u8]) -> RlpNode {
         encode::branch(&mut self.rlp, children, value);
-        self.store(path, Kind::Inner)
+        self.store(path, TrieNodeKind::Inner)
     }
 
-    fn store(&mut self, at: &Nibbles, kind: Kind) -> RlpNode {
+    fn store(&mut self, at: &Nibbles, kind: TrieNodeKind) -> RlpNode {
         let node = encode::reference(&self.rlp, at.is_empty());
         if let Some(hash) = node.as_hash() {
-            let inner_hash = (kind == Kind::Inner).then_some(hash);
+            let inner_hash = (kind == TrieNodeKind::Inner).then_some(hash);
             self.events.push((*at, NodeEvent::Write(Bytes::copy_from_slice(&self.rlp), inner_hash)));
         }
         node
     }
 
-    /// Runs `work` for each group, in parallel if there is much to do; results are in the order of the groups.
+    /// Runs `work` for each group, in parallel for large batches, and returns the results in order.
     pub(super) fn for_each_child<'c, 'a, R: Send>(
         &mut self,
         groups: &[ChildChanges<'c, 'a>],
@@ -158,7 +162,7 @@ impl<'s> Nodes<'s> {
         let forks: Vec<_> = groups
             .par_iter()
             .map(|group| {
-                let mut fork = Nodes::new(source, group.changes.len());
+                let mut fork = TrieEditor::new(source, group.changes.len());
                 let result = work(&mut fork, group);
                 sort(&mut fork.events);
                 (result, fork.events)
@@ -174,15 +178,15 @@ impl<'s> Nodes<'s> {
     }
 }
 
-/// What a node is, for those who keep some at hand.
+/// The kind of a node, which determines whether it is cached.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum TrieNodeKind {
     Leaf,
     Inner,
 }
 
-/// The one change whose key is known to have a value. If there are two, what they hang from is no leaf.
-fn only_known<'c, 'a>(changes: &'c [Change<'a>]) -> Option<&'c Change<'a>> {
+/// Returns the only change with a known previous value. If there are several, their common node cannot be a leaf.
+fn only_known<'c, 'a>(changes: &'c [KeyChange<'a>]) -> Option<&'c KeyChange<'a>> {
     let mut known = changes.iter().filter(|change| !change.before.is_empty());
     let first = known.next()?;
     known.next().is_none().then_some(first)
@@ -191,17 +195,17 @@ fn only_known<'c, 'a>(changes: &'c [Change<'a>]) -> Option<&'c Change<'a>> {
 /// The changes below one child of a branch.
 pub(super) struct ChildChanges<'c, 'a> {
     pub(super) nibble: u8,
-    /// Path of the child.
+    /// The path of the child.
     pub(super) at: Nibbles,
-    pub(super) changes: &'c [Change<'a>],
+    pub(super) changes: &'c [KeyChange<'a>],
 }
 
-/// Splits sorted changes below the branch at `path` by the nibble that follows; all their paths are longer.
-pub(super) fn by_child<'c, 'a>(path: &Nibbles, mut changes: &'c [Change<'a>]) -> Vec<ChildChanges<'c, 'a>> {
+/// Groups sorted changes by the nibble that follows `path`. All of their paths must be longer than `path`.
+pub(super) fn by_child<'c, 'a>(path: &Nibbles, mut changes: &'c [KeyChange<'a>]) -> Vec<ChildChanges<'c, 'a>> {
     let mut groups = Vec::with_capacity(changes.len().min(16));
     while let Some(nibble) = changes.first().and_then(|change| change.path.get(path.len())) {
         let count = changes.partition_point(|change| change.path.get(path.len()) == Some(nibble));
-        // At least one, so that this ends even if a caller breaks the promise of order.
+        // Take at least one, so that the loop terminates even if the input is unsorted.
         let (group, rest) = changes.split_at(count.max(1));
         groups.push(ChildChanges { nibble, at: child_path(path, nibble), changes: group });
         changes = rest;
@@ -209,14 +213,14 @@ pub(super) fn by_child<'c, 'a>(path: &Nibbles, mut changes: &'c [Change<'a>]) ->
     groups
 }
 
-/// Path of a branch's child.
+/// Returns the path of a branch's child.
 pub(super) fn child_path(path: &Nibbles, nibble: u8) -> Nibbles {
     let mut child = *path;
     child.push_unchecked(nibble);
     child
 }
 
-/// Whether `path` begins with `prefix`, and so lies below it or is it.
-pub(super) fn lies_below(path: &Nibbles, prefix: &Nibbles) -> bool {
+/// Returns whether `path` starts with `prefix`.
+pub(super) fn has_prefix(path: &Nibbles, prefix: &Nibbles) -> bool {
     path.len() >= prefix.len() && path.common_prefix_length(prefix) == prefix.len()
 }

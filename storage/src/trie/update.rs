@@ -1,26 +1,28 @@
-//! [`update_trie`]: one batch of changes against a stored trie.
+//! Applies a batch of changes to a stored trie.
 use super::{
     EMPTY_ROOT_HASH, NodeChanges, NodeReader,
     build::build,
-    node::{Branch, Node},
+    node::{Branch, TrieNode},
     source::NodeSource,
-    subtrie::{Change, Nodes, Subtrie, by_child, child_path, lies_below},
+    subtrie::{KeyChange, Subtrie, TrieEditor, by_child, child_path, has_prefix},
 };
 use crate::StorageError;
 use alloy_primitives::B256;
 use alloy_trie::{Nibbles, nodes::RlpNode};
 use std::borrow::Cow;
 
-/// Applies `changes` (hashed keys, ascending and unique; the bytes to keep in the leaf, `None` deletes) to the trie
-/// with that `root`, and returns the new root and what happens to the stored nodes. Deleting what is not there changes
-/// nothing. From [`EMPTY_ROOT_HASH`] this builds a trie and reads no node; some 0.5 KiB of memory a leaf are in use
-/// until its nodes are written, so build a large one in ascending batches, which share only the paths at their seams.
+/// Applies `changes` to the trie with this `root`, and returns the new root and the changes to the stored nodes.
 ///
-/// `owner`: keccak-256 of the address whose storage trie it is, `None` for the account trie.
+/// `changes` holds unique hashed keys in ascending order, each with its new leaf value or `None` to delete it. Deleting
+/// an absent key has no effect. `owner` is the hashed address for a storage trie, or `None` for the account trie.
+///
+/// Starting from [`EMPTY_ROOT_HASH`] builds a new trie without reading any node. Each leaf needs about 0.5 KiB of
+/// memory until its nodes are written, so build a large trie in ascending batches, which only overlap at their
+/// boundaries.
 ///
 /// # Errors
-/// [`StorageError::Damaged`] if a node on a changed path is missing, malformed or not what its parent names; whatever
-/// the reader says.
+/// Returns [`StorageError::Corrupt`] if a node on a changed path is missing, malformed or has the wrong hash. Errors
+/// from the reader are propagated.
 pub fn update_trie(
     reader: &dyn NodeReader,
     owner: Option<&B256>,
@@ -28,26 +30,28 @@ pub fn update_trie(
     changes: &[(B256, Option<Vec<u8>>)],
 ) -> Result<(B256, NodeChanges), StorageError> {
     let changes: Vec<_> =
-        changes.iter().map(|(key, value)| Change::new(Nibbles::unpack_array(key), None, value.as_deref())).collect();
+        changes.iter().map(|(key, value)| KeyChange::new(Nibbles::unpack_array(key), None, value.as_deref())).collect();
     update(NodeSource::new(reader, owner), root, &changes)
 }
 
-/// One key of a batch, with what it has so far.
+/// A change to one key, including its previous value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeafChange {
-    /// Hashed key.
+    /// The hashed key.
     pub key: B256,
-    /// The bytes in its leaf before; `None`: it has no leaf, or they are not known.
+    /// The previous leaf value, or `None` if it is absent or unknown.
     pub before: Option<Vec<u8>>,
-    /// The bytes to keep in its leaf; `None` deletes.
+    /// The new leaf value, or `None` to delete the key.
     pub after: Option<Vec<u8>>,
 }
 
-/// As [`update_trie`], for a caller who knows what the keys had so far: that saves reading their leaves, the deepest
-/// nodes and the least likely to be at hand. A wrong `before` does no harm: no parent names such a leaf, so it is read.
+/// Like [`update_trie`], but uses the previous values to avoid reading the leaves, which are the nodes least likely to
+/// be cached.
+///
+/// A wrong `before` is harmless. The rebuilt leaf then fails to match its parent's hash, and the real leaf is read.
 ///
 /// # Errors
-/// As [`update_trie`].
+/// Returns the same errors as [`update_trie`].
 pub fn update_leaves(
     reader: &dyn NodeReader,
     owner: Option<&B256>,
@@ -57,43 +61,43 @@ pub fn update_leaves(
     let changes: Vec<_> = changes
         .iter()
         .map(|change| {
-            Change::new(Nibbles::unpack_array(&change.key), change.before.as_deref(), change.after.as_deref())
+            KeyChange::new(Nibbles::unpack_array(&change.key), change.before.as_deref(), change.after.as_deref())
         })
         .collect();
     update(NodeSource::new(reader, owner), root, &changes)
 }
 
-/// As [`update_trie`], for keys of any length up to 64 nibbles, where one may be the beginning of another. Ethereum's
-/// state has no such trie; its trie tests do.
+/// Like [`update_trie`], but for keys of up to 64 nibbles that may be prefixes of each other. Only Ethereum's trie
+/// tests use such keys.
 ///
 /// # Errors
-/// As [`update_trie`].
+/// Returns the same errors as [`update_trie`].
 pub fn update_trie_by_path(
     reader: &dyn NodeReader,
     owner: Option<&B256>,
     root: B256,
     changes: &[(Nibbles, Option<Vec<u8>>)],
 ) -> Result<(B256, NodeChanges), StorageError> {
-    let changes: Vec<_> = changes.iter().map(|(path, value)| Change::new(*path, None, value.as_deref())).collect();
+    let changes: Vec<_> = changes.iter().map(|(path, value)| KeyChange::new(*path, None, value.as_deref())).collect();
     update(NodeSource::new(reader, owner), root, &changes)
 }
 
-fn update(source: NodeSource<'_>, root: B256, changes: &[Change<'_>]) -> Result<(B256, NodeChanges), StorageError> {
+fn update(source: NodeSource<'_>, root: B256, changes: &[KeyChange<'_>]) -> Result<(B256, NodeChanges), StorageError> {
     debug_assert!(changes.is_sorted_by(|a, b| a.path < b.path), "changes must be sorted and unique");
     let at = Nibbles::new();
     let before = if root == EMPTY_ROOT_HASH { RlpNode::default() } else { RlpNode::word_rlp(&root) };
-    let mut nodes = Nodes::new(source, changes.len());
+    let mut nodes = TrieEditor::new(source, changes.len());
     let Some(subtrie) = nodes.update(&at, &before, changes)? else { return Ok((root, NodeChanges::default())) };
-    let root = nodes.hang(&at, &before, &subtrie).as_hash().unwrap_or(EMPTY_ROOT_HASH);
+    let root = nodes.attach(&at, &before, &subtrie).as_hash().unwrap_or(EMPTY_ROOT_HASH);
     Ok((root, NodeChanges::from_events(nodes.into_events())))
 }
 
-/// What a change makes of a subtrie; `None` if it is as before.
-type Updated<'a> = Result<Option<Subtrie<'a>>, StorageError>;
+/// The updated subtrie, or `None` if it is unchanged.
+type SubtrieUpdate<'a> = Result<Option<Subtrie<'a>>, StorageError>;
 
-impl Nodes<'_> {
-    /// Applies changes, all at or below `at`, to the node that hangs there.
-    fn update<'a>(&mut self, at: &Nibbles, reference: &[u8], changes: &[Change<'a>]) -> Updated<'a> {
+impl TrieEditor<'_> {
+    /// Applies `changes`, all of which are at or below `at`, to the node at that path.
+    fn update<'a>(&mut self, at: &Nibbles, reference: &[u8], changes: &[KeyChange<'a>]) -> SubtrieUpdate<'a> {
         if changes.is_empty() {
             return Ok(None);
         }
@@ -103,9 +107,9 @@ impl Nodes<'_> {
         }
         let rlp = self.resolve(at, reference, changes)?;
         let updated = match self.source.decode(at, rlp.as_ref())? {
-            Node::Leaf { suffix, value } => self.update_leaf(at.join(&suffix), value, changes),
-            Node::Extension { prefix, child } => self.update_extension(at.join(&prefix), child, changes)?,
-            Node::Branch(branch) => self.update_branch(at, &branch, changes)?,
+            TrieNode::Leaf { suffix, value } => self.update_leaf(at.join(&suffix), value, changes),
+            TrieNode::Extension { prefix, child } => self.update_extension(at.join(&prefix), child, changes)?,
+            TrieNode::Branch(branch) => self.update_branch(at, &branch, changes)?,
         };
         if updated.is_some() {
             self.replaced(at, rlp);
@@ -113,7 +117,7 @@ impl Nodes<'_> {
         Ok(updated)
     }
 
-    fn update_leaf<'a>(&mut self, path: Nibbles, value: &[u8], changes: &[Change<'a>]) -> Option<Subtrie<'a>> {
+    fn update_leaf<'a>(&mut self, path: Nibbles, value: &[u8], changes: &[KeyChange<'a>]) -> Option<Subtrie<'a>> {
         let replaced = changes.iter().find(|change| change.path == path);
         let leaves = without_deletions(changes);
         match (&*leaves, replaced) {
@@ -124,26 +128,26 @@ impl Nodes<'_> {
         }
     }
 
-    /// `path`: of the branch that the extension leads to.
-    fn update_extension<'a>(&mut self, path: Nibbles, child: &[u8], changes: &[Change<'a>]) -> Updated<'a> {
+    /// Updates an extension that leads to the branch at `path`.
+    fn update_extension<'a>(&mut self, path: Nibbles, child: &[u8], changes: &[KeyChange<'a>]) -> SubtrieUpdate<'a> {
         let (before, rest) = changes.split_at(changes.partition_point(|change| change.path < path));
-        let (below, after) = rest.split_at(rest.partition_point(|change| lies_below(&change.path, &path)));
+        let (below, after) = rest.split_at(rest.partition_point(|change| has_prefix(&change.path, &path)));
         let updated = self.update(&path, child, below)?;
         if let Some(subtrie) = &updated {
             self.vacate(&path, child, subtrie);
         }
-        let beside: Vec<_> = before.iter().chain(after).filter(|change| !change.value.is_empty()).copied().collect();
-        if beside.is_empty() {
+        let diverging: Vec<_> = before.iter().chain(after).filter(|change| !change.value.is_empty()).copied().collect();
+        if diverging.is_empty() {
             return Ok(updated);
         }
         let subtrie = match updated {
             Some(subtrie) => subtrie,
             None => Subtrie::Branch { path, node: self.source.reference(&path, child)? },
         };
-        Ok(Some(build(self, &beside, subtrie)))
+        Ok(Some(build(self, &diverging, subtrie)))
     }
 
-    fn update_branch<'a>(&mut self, at: &Nibbles, branch: &Branch<'_>, changes: &[Change<'a>]) -> Updated<'a> {
+    fn update_branch<'a>(&mut self, at: &Nibbles, branch: &Branch<'_>, changes: &[KeyChange<'a>]) -> SubtrieUpdate<'a> {
         let (value, below) = match changes {
             [here, below @ ..] if here.path.len() == at.len() => (Some(here.value), below),
             _ => (None, changes),
@@ -164,29 +168,31 @@ impl Nodes<'_> {
         self.finish_branch(at, branch, updated, value)
     }
 
-    /// Encodes the branch anew if at least two things are left in it, else lets the one thing take its place.
+    /// Re-encodes the branch if at least two entries remain. Otherwise, collapses it into the remaining entry.
     fn finish_branch<'a>(
         &mut self,
         at: &Nibbles,
         branch: &Branch<'_>,
         mut updated: Vec<(u8, Subtrie<'a>)>,
         value: Option<&'a [u8]>,
-    ) -> Updated<'a> {
+    ) -> SubtrieUpdate<'a> {
         let mut present = branch.children.map(|child| !child.is_empty());
         for (nibble, subtrie) in &updated {
             if let Some(flag) = present.get_mut(usize::from(*nibble)) {
                 *flag = !subtrie.is_empty();
             }
         }
-        let left = present.iter().filter(|flag| **flag).count();
+        let remaining = present.iter().filter(|flag| **flag).count();
         let has_value = !value.unwrap_or(branch.value).is_empty();
-        if left.saturating_add(usize::from(has_value)) >= 2 {
-            let hung: Vec<_> = updated
+        if remaining.saturating_add(usize::from(has_value)) >= 2 {
+            let attached: Vec<_> = updated
                 .iter()
-                .map(|(nibble, subtrie)| (*nibble, self.hang(&child_path(at, *nibble), branch.child(*nibble), subtrie)))
+                .map(|(nibble, subtrie)| {
+                    (*nibble, self.attach(&child_path(at, *nibble), branch.child(*nibble), subtrie))
+                })
                 .collect();
             let mut children = branch.children;
-            for (nibble, node) in &hung {
+            for (nibble, node) in &attached {
                 if let Some(child) = children.get_mut(usize::from(*nibble)) {
                     *child = node.as_slice();
                 }
@@ -211,16 +217,18 @@ impl Nodes<'_> {
         self.detach(&child_path(at, nibble), branch.child(nibble)).map(Some)
     }
 
-    /// Takes down an unchanged node, so that it can hang elsewhere.
+    /// Detaches an unchanged node so that it can be attached at another path.
     fn detach<'a>(&mut self, at: &Nibbles, reference: &[u8]) -> Result<Subtrie<'a>, StorageError> {
         let rlp = self.source.resolve(at, reference)?;
         let subtrie = match self.source.decode(at, rlp.as_ref())? {
-            Node::Leaf { suffix, value } => Subtrie::Leaf { path: at.join(&suffix), value: Cow::Owned(value.to_vec()) },
-            Node::Extension { prefix, child } => {
+            TrieNode::Leaf { suffix, value } => {
+                Subtrie::Leaf { path: at.join(&suffix), value: Cow::Owned(value.to_vec()) }
+            }
+            TrieNode::Extension { prefix, child } => {
                 let path = at.join(&prefix);
                 Subtrie::Branch { path, node: self.source.reference(&path, child)? }
             }
-            Node::Branch(_) => Subtrie::Branch { path: *at, node: self.source.reference(at, reference)? },
+            TrieNode::Branch(_) => Subtrie::Branch { path: *at, node: self.source.reference(at, reference)? },
         };
         self.vacate(at, reference, &subtrie);
         self.replaced(at, rlp);
@@ -228,7 +236,7 @@ impl Nodes<'_> {
     }
 }
 
-fn without_deletions<'c, 'a>(changes: &'c [Change<'a>]) -> Cow<'c, [Change<'a>]> {
+fn without_deletions<'c, 'a>(changes: &'c [KeyChange<'a>]) -> Cow<'c, [KeyChange<'a>]> {
     if changes.iter().any(|change| change.value.is_empty()) {
         return Cow::Owned(changes.iter().filter(|change| !change.value.is_empty()).copied().collect());
     }

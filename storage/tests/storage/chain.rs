@@ -1,4 +1,4 @@
-//! A directory with a chain of made-up blocks, and the state that each block should have.
+//! A test fixture: a data directory with synthetic blocks, and the expected state of each block.
 use crate::model::{Model, Operation};
 use alloy_consensus::{
     Block, BlockBody, Header, Signed, TxLegacy, TxReceipt,
@@ -13,7 +13,7 @@ use pervade_storage::{
 use std::{fs, path::Path, sync::Arc};
 use tempfile::TempDir;
 
-/// A chain that has all forks to London, with this content of `alloc` (JSON).
+/// Returns a chain specification with all forks up to London and the given JSON entries in `alloc`.
 pub fn spec(alloc: &str) -> ChainSpec {
     let forks: String = ["homestead", "eip150", "eip155", "eip158", "byzantium", "constantinople", "petersburg"]
         .iter()
@@ -29,24 +29,24 @@ pub struct Chain {
     pub dir: TempDir,
     pub spec: ChainSpec,
     pub options: StorageOptions,
-    /// `None` while closed.
+    /// The open storage, or `None` while it is closed.
     pub storage: Option<Storage>,
-    /// By block number.
+    /// The expected state of each block, indexed by block number.
     pub models: Vec<Model>,
-    /// What each block after genesis changes; the first is block 1.
+    /// The changes of each block, starting with block 1.
     pub changes: Vec<StateChanges>,
 }
 
 impl Chain {
     pub fn new(history: HistoryMode) -> Self {
-        Self::with(StorageOptions { history, ..StorageOptions::default() })
+        Self::with_options(StorageOptions { history, ..StorageOptions::default() })
     }
 
-    pub fn with(options: StorageOptions) -> Self {
-        Self::of(spec(""), options)
+    pub fn with_options(options: StorageOptions) -> Self {
+        Self::with_spec(spec(""), options)
     }
 
-    pub fn of(spec: ChainSpec, options: StorageOptions) -> Self {
+    pub fn with_spec(spec: ChainSpec, options: StorageOptions) -> Self {
         let dir = directory();
         let storage = Some(Storage::open(dir.path(), &spec, options.clone()).unwrap());
         Self { dir, spec, options, storage, models: vec![Model::default()], changes: Vec::new() }
@@ -65,19 +65,19 @@ impl Chain {
         self.changes.push(changes);
     }
 
-    /// Opens again; the state is as the directory has it.
+    /// Closes and reopens the directory without replaying any blocks.
     pub fn open(&mut self) {
         self.storage = None;
         self.storage = Some(Storage::open(self.dir.path(), &self.spec, self.options.clone()).unwrap());
     }
 
-    /// As after a kill: what the background writer has not written is gone.
+    /// Simulates a crash that loses the state that the background writer has not written yet.
     pub fn crash(&mut self) {
         self.storage().pause_background_writer(true);
         self.open();
     }
 
-    /// Executes again what the crash has cost.
+    /// Replays the blocks whose state was lost in a crash.
     pub fn replay(&self) {
         while let Some((number, _)) = self.storage().blocks_to_replay() {
             self.storage().replay(self.replayed(number)).unwrap();
@@ -103,7 +103,7 @@ impl Chain {
         self.changes.truncate(number as usize);
     }
 
-    /// Every block of the window reads as its model; older ones are pruned.
+    /// Asserts that every block in the window matches its model and that older ones are pruned.
     pub fn assert_history(&self) {
         let storage = self.storage();
         let head = self.models.len() as u64 - 1;
@@ -113,7 +113,7 @@ impl Chain {
             match storage.view_at(number) {
                 Ok(view) => {
                     assert!(number >= first);
-                    model.assert_is(&view);
+                    model.assert_matches(&view);
                 }
                 Err(StorageError::Pruned { number: pruned, first: kept, .. }) => {
                     assert!(number < first && pruned == number && kept == first);
@@ -125,19 +125,19 @@ impl Chain {
     }
 }
 
-/// In memory where there is such a place: a sync costs nothing there.
+/// Creates a temporary directory, in memory if possible so that syncs are free.
 fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory).unwrap() } else { tempfile::tempdir().unwrap() }
 }
 
-/// A block on the head with these state changes and one transaction for each list of logs.
+/// Builds a child of the head with these state changes and one transaction per list of logs.
 pub fn block(storage: &Storage, changes: &StateChanges, logs: Vec<Vec<Log>>) -> ExecutedBlock {
     let parent = storage.head();
     let number = parent.number() + 1;
     let update = storage.latest_view().update(changes).unwrap();
     let transactions: Vec<_> = (0..).zip(&logs).map(|(index, _)| transaction(number, index)).collect();
-    transactions.iter().for_each(|transaction| _ = transaction.tx_hash()); // known from the pool
+    transactions.iter().for_each(|transaction| _ = transaction.tx_hash()); // Precompute the hashes, as the pool does.
     let senders = transactions.iter().map(|_| Address::with_last_byte(number as u8)).collect();
     let receipts: Vec<_> = (1..).zip(logs).map(|(count, logs)| receipt(count * 21_000, logs)).collect();
     let with_bloom: Vec<_> = receipts.iter().cloned().map(TxReceipt::into_with_bloom).collect();
@@ -189,7 +189,7 @@ pub fn log(address: u8, topics: &[u8]) -> Log {
     Log { address: Address::with_last_byte(address), data: LogData::new_unchecked(topics, Default::default()) }
 }
 
-/// What a kill leaves: the files as they are, also those of an open directory.
+/// Copies the files of a possibly open directory, which yields what a killed process would leave behind.
 pub fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {

@@ -1,4 +1,4 @@
-//! Long values of precompiles: there as long as a kept state names them, and no longer.
+//! Tests that a blob is stored for exactly as long as a retained state references it.
 use crate::{
     chain::{Chain, block},
     model::Model,
@@ -7,28 +7,28 @@ use alloy_consensus::constants::KECCAK_EMPTY;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_storage::{
-    AccountChange, AccountState, ContentPlace, HistoryMode, StateChanges, StateReader, Storage, StorageError,
+    AccountChange, AccountState, ContentCursor, HistoryMode, StateChanges, StateReader, Storage, StorageError,
     StorageOptions,
 };
 use proptest::prelude::*;
 use rocksdb::{DB, Options};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Blocks of the window.
+/// The size of the history window, in blocks.
 const WINDOW: u64 = 4;
-/// Slots that blocks write.
+/// The number of slots that blocks write.
 const SLOTS: u64 = 4;
-/// Different values.
+/// The number of distinct blobs.
 const VALUES: u8 = 3;
 
-/// What slots name, by block.
+/// The blob that each slot references.
 type Slots = BTreeMap<u64, Bytes>;
 
 fn value(seed: u8) -> Bytes {
     vec![seed; 40 + usize::from(seed)].into()
 }
 
-/// A block that puts values into slots of a precompile's account; `None` clears the slot.
+/// Returns changes that store blobs in the slots of an account. `None` clears a slot.
 fn changes(account: Address, puts: &[(u64, Option<Bytes>)]) -> StateChanges {
     let mut change = AccountChange {
         after: Some(AccountState { nonce: 1, balance: U256::ZERO, code_hash: KECCAK_EMPTY }),
@@ -44,8 +44,8 @@ fn changes(account: Address, puts: &[(u64, Option<Bytes>)]) -> StateChanges {
     changes
 }
 
-/// What the slots name after a block.
-fn named(storage: &Storage, number: u64) -> Result<Slots, StorageError> {
+/// Returns the blobs that the slots reference after a block.
+fn referenced_blobs(storage: &Storage, number: u64) -> Result<Slots, StorageError> {
     let view = storage.view_at(number)?;
     let mut slots = Slots::new();
     for slot in 0..SLOTS {
@@ -58,17 +58,17 @@ fn named(storage: &Storage, number: u64) -> Result<Slots, StorageError> {
 }
 
 #[test]
-fn what_names_content_is_walked_through_in_pages_of_any_size() {
-    /// More than there are values: several slots name each.
-    const NAMES: u8 = 12;
-    let chain = Chain::with(StorageOptions::default());
+fn references_can_be_paginated_with_any_page_size() {
+    /// The number of references per account. It exceeds the number of blobs, so several slots share each blob.
+    const REFERENCES: u8 = 12;
+    let chain = Chain::with_options(StorageOptions::default());
     let accounts = [THINGS_ADDRESS, CONTRACT_DATABASE_ADDRESS, SEMANTICS_ADDRESS];
     let slot = |account: &Address, name: u8| U256::from_be_bytes(keccak256([&account[..], &[name]].concat()).0);
     let mut all = StateChanges::default();
     for account in &accounts {
         let mut changes = changes(*account, &[]);
         let change = changes.accounts.get_mut(account).unwrap();
-        for name in 0..NAMES {
+        for name in 0..REFERENCES {
             let (value, slot) = (value(name % 5), slot(account, name));
             change.storage.insert(slot, keccak256(&value).into());
             all.content.insert(keccak256(&value), value);
@@ -78,7 +78,7 @@ fn what_names_content_is_walked_through_in_pages_of_any_size() {
     chain.storage().commit(block(chain.storage(), &all, Vec::new())).unwrap();
     chain.storage().sync().unwrap();
     for (account, page) in accounts.iter().flat_map(|account| [1, 2, 5, 100].map(|page| (account, page))) {
-        let (mut found, mut from) = (Vec::new(), ContentPlace::default());
+        let (mut found, mut from) = (Vec::new(), ContentCursor::default());
         loop {
             let names = chain.storage().content_slots(account, &from, page).unwrap();
             found.extend(names.slots.into_iter().map(|(slot, _)| slot));
@@ -86,21 +86,21 @@ fn what_names_content_is_walked_through_in_pages_of_any_size() {
             from = next;
         }
         found.sort_unstable();
-        let mut expected: Vec<_> = (0..NAMES).map(|name| slot(account, name)).collect();
+        let mut expected: Vec<_> = (0..REFERENCES).map(|name| slot(account, name)).collect();
         expected.sort_unstable();
         assert_eq!(found, expected, "{account}, pages of {page}");
     }
 }
 
-/// A chain with a plain model of what each state names.
-struct Content {
+/// A chain with a simple model of the blobs that each state references.
+struct BlobChain {
     chain: Chain,
     states: Vec<Slots>,
 }
 
-impl Content {
+impl BlobChain {
     fn new(history: HistoryMode) -> Self {
-        let chain = Chain::with(StorageOptions { history, ..StorageOptions::default() });
+        let chain = Chain::with_options(StorageOptions { history, ..StorageOptions::default() });
         Self { chain, states: vec![Slots::new()] }
     }
 
@@ -123,18 +123,18 @@ impl Content {
         self.chain.models.push(Model::default());
     }
 
-    /// Every state of the window gives its values. The background writer may move the window meanwhile.
+    /// Asserts that every retained state returns its blobs. The background writer may advance the window concurrently.
     fn assert_readable(&self) {
         let storage = self.storage();
         for (number, state) in (0u64..).zip(&self.states).skip(storage.first_state() as usize) {
-            match named(storage, number) {
+            match referenced_blobs(storage, number) {
                 Err(StorageError::Pruned { .. }) => assert!(number < storage.first_state(), "block {number}"),
                 found => assert_eq!(&found.unwrap(), state, "block {number}"),
             }
         }
     }
 
-    /// After pruning, the table holds what states of the window name, and nothing else.
+    /// Prunes, then asserts that exactly the blobs referenced within the window are stored.
     fn assert_pruned_exactly(&self) {
         self.storage().prune_history(WINDOW).unwrap();
         self.assert_readable();
@@ -175,14 +175,14 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn run(history: HistoryMode, steps: Vec<Step>) {
-    let mut content = Content::new(history);
+    let mut content = BlobChain::new(history);
     let mut unwritten = 0;
     for step in steps {
         if !matches!(step, Step::Commit(_) | Step::Pause(true) | Step::Crash) {
             content.storage().pause_background_writer(false);
         }
         match step {
-            // A paused writer makes the commit after the sixteenth wait for ever.
+            // With the writer paused, a seventeenth commit would block forever.
             Step::Commit(puts) if unwritten < 15 => {
                 let puts: Vec<_> = puts.into_iter().map(|(slot, seed)| (slot, seed.map(value))).collect();
                 content.commit(&puts);
@@ -200,7 +200,7 @@ fn run(history: HistoryMode, steps: Vec<Step>) {
                 unwritten = 0;
             }
             Step::Crash => {
-                // What was unwritten is executed again, and may be unwritten again.
+                // Replayed blocks may be unwritten again, so the count is not reset.
                 content.chain.crash();
                 content.chain.replay();
                 content.assert_readable();
@@ -227,7 +227,7 @@ fn run(history: HistoryMode, steps: Vec<Step>) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
-    fn content_is_there_while_a_kept_state_names_it_and_no_longer(
+    fn blob_is_stored_exactly_while_referenced(
         window in any::<bool>(),
         steps in prop::collection::vec(step(), 1..40),
     ) {
@@ -237,11 +237,11 @@ proptest! {
 }
 
 #[test]
-fn content_whose_reference_comes_back_with_a_block_taken_back_stays() {
-    let mut content = Content::new(HistoryMode::Archive);
+fn unwind_keeps_blob_whose_reference_is_restored() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
     content.commit(&[(1, Some(value(1)))]);
     content.commit(&[]);
-    // One slot lets it go, another begins with it.
+    // One slot drops the blob while another starts to reference it.
     content.commit(&[(1, None), (0, Some(value(1)))]);
     content.commit(&[]);
     content.storage().prune_history(3).unwrap();
@@ -251,8 +251,8 @@ fn content_whose_reference_comes_back_with_a_block_taken_back_stays() {
 }
 
 #[test]
-fn content_named_by_two_slots_stays_until_the_second_lets_it_go() {
-    let mut content = Content::new(HistoryMode::Window { blocks: WINDOW });
+fn shared_blob_is_kept_until_its_last_reference_is_removed() {
+    let mut content = BlobChain::new(HistoryMode::Window { blocks: WINDOW });
     content.commit(&[(0, Some(value(1))), (1, Some(value(1)))]);
     content.commit(&[(0, None)]);
     for _ in 0..2 * WINDOW {
@@ -269,12 +269,12 @@ fn content_named_by_two_slots_stays_until_the_second_lets_it_go() {
 }
 
 #[test]
-fn content_that_is_put_again_while_it_is_being_forgotten_stays() {
-    let mut content = Content::new(HistoryMode::Window { blocks: WINDOW });
+fn blob_stored_again_while_being_pruned_is_kept() {
+    let mut content = BlobChain::new(HistoryMode::Window { blocks: WINDOW });
     content.commit(&[(0, Some(value(1)))]);
     content.commit(&[(0, None)]);
     content.storage().sync().unwrap();
-    // In one batch of the writer: the history of the removal goes, and the same bytes come again.
+    // In a single writer batch, the removal's history is pruned and the same blob is stored again.
     content.storage().pause_background_writer(true);
     for _ in 0..WINDOW {
         content.commit(&[]);
@@ -287,17 +287,17 @@ fn content_that_is_put_again_while_it_is_being_forgotten_stays() {
 }
 
 #[test]
-fn a_value_that_somebody_writes_as_a_hash_keeps_nothing_and_frees_nothing() {
-    let mut content = Content::new(HistoryMode::Window { blocks: WINDOW });
+fn unrelated_slot_with_a_blob_hash_is_not_a_reference() {
+    let mut content = BlobChain::new(HistoryMode::Window { blocks: WINDOW });
     let hash = U256::from_be_bytes(keccak256(value(1)).0);
-    // A key of a table that is the hash of a value: a slot holds it before the value comes, and lets it go after.
+    // An unrelated slot holds the blob's hash before the blob is stored, and is cleared afterward.
     let key = |word: U256| {
         let mut changes = changes(CONTRACT_DATABASE_ADDRESS, &[]);
         let change = changes.accounts.get_mut(&CONTRACT_DATABASE_ADDRESS).unwrap();
         change.storage.insert(U256::from(77), word);
         changes
     };
-    let commit = |content: &mut Content, changes: StateChanges| {
+    let commit = |content: &mut BlobChain, changes: StateChanges| {
         content.storage().commit(block(content.storage(), &changes, Vec::new())).unwrap();
         content.states.push(content.states.last().unwrap().clone());
         content.chain.changes.push(changes);
@@ -321,8 +321,8 @@ fn a_value_that_somebody_writes_as_a_hash_keeps_nothing_and_frees_nothing() {
 }
 
 #[test]
-fn other_accounts_slots_name_nothing_and_what_nobody_names_is_not_written() {
-    let mut content = Content::new(HistoryMode::Archive);
+fn blobs_without_a_precompile_reference_are_not_written() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
     let mut changes = changes(Address::repeat_byte(9), &[(0, Some(value(1)))]);
     changes.content.insert(keccak256(value(2)), value(2));
     content.storage().commit(block(content.storage(), &changes, Vec::new())).unwrap();
@@ -333,8 +333,8 @@ fn other_accounts_slots_name_nothing_and_what_nobody_names_is_not_written() {
 }
 
 #[test]
-fn missing_content_is_named_and_can_be_put_back() {
-    let mut content = Content::new(HistoryMode::Archive);
+fn missing_blobs_are_reported_and_can_be_restored() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
     content.commit(&[(0, Some(value(1))), (1, Some(value(2)))]);
     content.commit(&[(1, None)]);
     content.storage().sync().unwrap();
@@ -355,22 +355,22 @@ fn missing_content_is_named_and_can_be_put_back() {
     let error = storage.latest_view().content(&hashes[0]).unwrap_err();
     assert!(matches!(error, StorageError::MissingContent { hash, number: 2 } if hash == hashes[0]), "{error}");
     assert!(error.is_fatal());
-    assert_eq!(storage.content(&hashes[1]).unwrap(), None, "forged bytes are not handed on");
+    assert_eq!(storage.content(&hashes[1]).unwrap(), None, "a corrupt blob must not be served");
     let mut expected = hashes.to_vec();
     expected.sort_unstable();
-    assert_eq!(storage.check_content().unwrap().bad, expected, "also what only the past names");
+    assert_eq!(storage.check_content().unwrap().bad, expected, "blobs referenced only by history must be reported too");
     assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems.len(), 2);
 
     let restored = storage.restore_content(&[value(1), value(2), value(3)]).unwrap();
-    assert_eq!(restored, 2, "what nobody names is not written");
+    assert_eq!(restored, 2, "unreferenced blobs must not be written");
     content.assert_readable();
     assert_eq!(content.storage().check_content().unwrap().bad, Vec::<B256>::new());
     assert_eq!(content.storage().check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }
 
 #[test]
-fn a_look_is_bounded_goes_around_and_sees_everything_once_something_is_missing() {
-    let mut content = Content::new(HistoryMode::Archive);
+fn scrub_is_incremental_until_a_blob_is_missing() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
     let values = [0, 1, 2].map(value);
     content.commit(&[(0, Some(values[0].clone())), (1, Some(values[1].clone())), (2, Some(values[2].clone()))]);
     content.commit(&[(3, Some(values[2].clone()))]);
@@ -378,41 +378,41 @@ fn a_look_is_bounded_goes_around_and_sees_everything_once_something_is_missing()
     let mut hashes = values.clone().map(keccak256);
     hashes.sort_unstable();
     let storage = content.storage();
-    // A value counts as a page of the disk.
-    let look = |bytes_max: u64| storage.look_at_content(bytes_max).unwrap();
+    // Each blob is charged as one disk page.
+    let scrub = |bytes_max: u64| storage.scrub_content(bytes_max).unwrap();
     let all = 120 + 3;
-    assert_eq!((look(1).records, look(u64::MAX).bytes), (3, all), "the first sees everything");
-    assert_eq!(look(2 * 4096).records, 2);
-    assert_eq!(look(2 * 4096 + 1).records, 1, "the rest");
-    assert_eq!(look(2 * 4096 + 1).records, 3);
-    assert_eq!(look(4096).records, 1);
+    assert_eq!((scrub(1).records, scrub(u64::MAX).bytes), (3, all), "the first scrub must check all blobs");
+    assert_eq!(scrub(2 * 4096).records, 2);
+    assert_eq!(scrub(2 * 4096 + 1).records, 1, "only the remaining blob is checked");
+    assert_eq!(scrub(2 * 4096 + 1).records, 3);
+    assert_eq!(scrub(4096).records, 1);
 
-    // Lost where the next look does not come.
-    storage.damage_content(&hashes[0], None).unwrap();
-    // Nobody names these: a call that was told to read them missed them in a state of its own making.
+    // Delete a blob outside the range of the next scrub.
+    storage.corrupt_content(&hashes[0], None).unwrap();
+    // Unreferenced hashes, as read by calls with state overrides, must not trigger a full scrub.
     for seed in 0..VALUES {
-        let made_up = keccak256([seed; 7]);
-        let error = storage.latest_view().content(&made_up).unwrap_err();
+        let unreferenced = keccak256([seed; 7]);
+        let error = storage.latest_view().content(&unreferenced).unwrap_err();
         assert!(matches!(error, StorageError::MissingContent { .. }), "{error}");
     }
-    assert_eq!(look(4096).bad, Vec::<B256>::new());
+    assert_eq!(scrub(4096).bad, Vec::<B256>::new());
     let error = storage.latest_view().content(&hashes[0]).unwrap_err();
     assert!(matches!(error, StorageError::MissingContent { .. }), "{error}");
-    assert_eq!(look(1).bad, [hashes[0]], "a miss was seen");
-    assert_eq!(look(1).bad, [hashes[0]], "as long as it is missing");
+    assert_eq!(scrub(1).bad, [hashes[0]], "a failed read must trigger a full scrub");
+    assert_eq!(scrub(1).bad, [hashes[0]], "scrubs must stay full while the blob is missing");
     storage.restore_content(&values).unwrap();
-    assert_eq!(look(1).records, 3);
+    assert_eq!(scrub(1).records, 3);
 
-    // Lost where it comes: then all that is bad is found.
+    // Corruption within the scrubbed range triggers a full scrub, which finds all bad blobs.
     for hash in [hashes[0], hashes[2]] {
-        storage.damage_content(&hash, Some(&b"other"[..])).unwrap();
+        storage.corrupt_content(&hash, Some(&b"other"[..])).unwrap();
     }
-    assert_eq!(look(1).bad, [hashes[0], hashes[2]]);
+    assert_eq!(scrub(1).bad, [hashes[0], hashes[2]]);
 }
 
 #[test]
-fn the_check_finds_references_that_do_not_hold() {
-    let mut content = Content::new(HistoryMode::Archive);
+fn check_finds_invalid_references_and_orphaned_blobs() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
     content.commit(&[(0, Some(value(1)))]);
     content.storage().sync().unwrap();
     content.chain.storage = None;
@@ -429,24 +429,24 @@ fn the_check_finds_references_that_do_not_hold() {
     content.chain.open();
     let problems = content.storage().check(1, &mut |_| {}).unwrap().problems;
     assert_eq!(problems.len(), 2, "{problems:?}");
-    assert!(problems[0].contains("nothing names it") && problems[1].contains("another value"), "{problems:?}");
+    assert!(problems[0].contains("not referenced") && problems[1].contains("another value"), "{problems:?}");
 }
 
-/// Bytes of the files of a column.
+/// Returns the size of a column's files, in bytes.
 fn file_bytes(storage: &Storage, column: &str) -> u64 {
-    storage.settle().unwrap();
+    storage.flush_and_compact().unwrap();
     storage.stats().unwrap().columns.iter().find(|stats| stats.name == column).unwrap().file_bytes
 }
 
 #[test]
-fn removed_values_leave_the_disk_of_a_pruned_node() {
+fn pruning_reclaims_the_disk_space_of_removed_blobs() {
     const ROWS: u64 = 512;
     const VALUE_BYTES: usize = 8 << 10;
-    // Does not compress.
+    // The data is incompressible.
     let row = |number: u64| -> Bytes {
         (0..VALUE_BYTES / 32).flat_map(|part| keccak256(((number << 32) | part as u64).to_be_bytes()).0).collect()
     };
-    let mut content = Content::new(HistoryMode::Window { blocks: WINDOW });
+    let mut content = BlobChain::new(HistoryMode::Window { blocks: WINDOW });
     for number in 0..ROWS / 16 {
         let puts: Vec<_> = (number * 16..number * 16 + 16).map(|slot| (slot, Some(row(slot)))).collect();
         content.commit(&puts);
@@ -464,7 +464,7 @@ fn removed_values_leave_the_disk_of_a_pruned_node() {
     println!("{ROWS} values of {VALUE_BYTES} bytes: {before} bytes of files, {after} after removal and pruning");
     assert!(before >= ROWS * VALUE_BYTES as u64);
     assert!(after < 64 << 10, "{before} bytes became {after}");
-    // The writer itself has freed them, along with the window.
+    // The background writer has already freed the blobs as the window advanced.
     assert_eq!(report.freed.records, 0, "{report:?}");
     assert_eq!(content.storage().check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }

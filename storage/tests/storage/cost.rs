@@ -1,4 +1,4 @@
-//! What a block costs depends on what it touches, not on how big the state is.
+//! Tests that the cost of a block depends on its changes, not on the size of the state.
 use crate::chain::{Chain, block};
 use alloy_consensus::constants::KECCAK_EMPTY;
 use alloy_primitives::{Address, U256};
@@ -6,9 +6,9 @@ use pervade_storage::{
     AccountChange, AccountState, HistoryMode, NODE_CACHE_BYTES_DEFAULT, StateChanges, StorageOptions,
 };
 
-/// Accounts that the measured block touches.
+/// The number of accounts that the measured block changes.
 const TOUCHED: u64 = 50;
-/// Accounts that one block adds while the state is built.
+/// The number of accounts added per block while building the state.
 const ADDED_PER_BLOCK: u64 = 10_000;
 
 fn changes(accounts: impl Iterator<Item = u64>, nonce: u64) -> StateChanges {
@@ -21,7 +21,7 @@ fn changes(accounts: impl Iterator<Item = u64>, nonce: u64) -> StateChanges {
     changes
 }
 
-/// Reads and writes of a block with `TOUCHED` changed accounts on a state of `accounts`.
+/// Counts the reads and writes of a block that changes `TOUCHED` accounts in a state of `accounts`.
 fn measure(accounts: u64) -> (u64, u64) {
     let chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
@@ -43,22 +43,22 @@ fn reads_and_writes_of_a_block_do_not_grow_with_the_state() {
     let (small_reads, small_puts) = measure(1_000);
     let (large_reads, large_puts) = measure(64_000);
     println!("1,000 accounts: {small_reads} reads, {small_puts} puts; 64,000: {large_reads}, {large_puts}");
-    // 64 times the accounts make paths one and a half nodes longer, one read and two writes each.
+    // With 64 times the accounts, paths are 1.5 nodes longer. Each node costs one read and two writes.
     assert!(large_reads <= small_reads + 2 * TOUCHED + 10, "{small_reads} reads grew to {large_reads}");
     assert!(large_puts <= small_puts + 4 * TOUCHED + 10, "{small_puts} puts grew to {large_puts}");
     assert!(large_reads <= 8 * TOUCHED, "{large_reads} reads");
 }
 
-/// Accounts of a chain with so large a cache of nodes.
+/// Creates a chain with the given number of accounts and node cache size.
 fn chain_of(accounts: u64, node_cache_bytes: usize) -> Chain {
     let options = StorageOptions { history: HistoryMode::Archive, node_cache_bytes, ..StorageOptions::default() };
-    let chain = Chain::with(options);
+    let chain = Chain::with_options(options);
     chain.storage().commit(block(chain.storage(), &changes(0..accounts, 0), Vec::new())).unwrap();
     chain.storage().sync().unwrap();
     chain
 }
 
-/// Reads of the root of a block with `TOUCHED` changed accounts, all over the state.
+/// Counts the reads needed to compute the root after changing `TOUCHED` evenly spread accounts.
 fn root_reads(chain: &Chain, accounts: u64, nonce: u64) -> u64 {
     let (before, _) = chain.storage().io_counts();
     let touched = changes((0..TOUCHED).map(|index| index * (accounts / TOUCHED)), nonce);
@@ -67,29 +67,25 @@ fn root_reads(chain: &Chain, accounts: u64, nonce: u64) -> u64 {
 }
 
 #[test]
-fn with_the_branches_at_hand_a_root_reads_only_the_accounts_that_change() {
+fn warm_cache_reads_only_the_changed_accounts() {
     let mut chain = chain_of(5_000, NODE_CACHE_BYTES_DEFAULT);
-    assert_eq!(
-        root_reads(&chain, 5_000, 1),
-        TOUCHED,
-        "the blocks before have brought the branches, leaves are made again"
-    );
+    assert_eq!(root_reads(&chain, 5_000, 1), TOUCHED, "branches must be cached by earlier blocks, and leaves rebuilt");
 
     chain.open();
     let first = root_reads(&chain, 5_000, 1);
-    assert!(first > 2 * TOUCHED, "nothing is at hand after opening: {first} reads");
-    assert_eq!(root_reads(&chain, 5_000, 2), TOUCHED, "what was read stays at hand");
+    assert!(first > 2 * TOUCHED, "the cache must be cold after opening: {first} reads");
+    assert_eq!(root_reads(&chain, 5_000, 2), TOUCHED, "nodes that were read must be cached");
 
     chain.storage().commit(block(chain.storage(), &changes(0..5_000, 1), Vec::new())).unwrap();
     chain.storage().sync().unwrap();
-    assert_eq!(root_reads(&chain, 5_000, 3), TOUCHED, "a block brings its nodes in the place of those before");
+    assert_eq!(root_reads(&chain, 5_000, 3), TOUCHED, "a block must replace the cached nodes");
     chain.storage().unwind(1).unwrap();
-    assert!(root_reads(&chain, 5_000, 4) > 2 * TOUCHED, "those of a block taken back are not taken for those before");
+    assert!(root_reads(&chain, 5_000, 4) > 2 * TOUCHED, "the nodes of an unwound block must miss");
     assert_eq!(root_reads(&chain, 5_000, 5), TOUCHED);
 }
 
 #[test]
-fn a_root_without_a_cache_is_the_same_and_reads_the_branches() {
+fn disabled_cache_gives_the_same_root_with_more_reads() {
     let accounts = 1_000;
     let (with, without) = (chain_of(accounts, NODE_CACHE_BYTES_DEFAULT), chain_of(accounts, 0));
     let touched = changes((0..TOUCHED).map(|index| index * (accounts / TOUCHED)), 1);
@@ -100,7 +96,7 @@ fn a_root_without_a_cache_is_the_same_and_reads_the_branches() {
 }
 
 #[test]
-fn a_view_of_the_past_drives_no_node_of_the_head_out() {
+fn historical_view_does_not_evict_current_nodes() {
     let chain = chain_of(5_000, NODE_CACHE_BYTES_DEFAULT);
     chain.storage().commit(block(chain.storage(), &changes(0..5_000, 1), Vec::new())).unwrap();
     chain.storage().sync().unwrap();
@@ -112,7 +108,7 @@ fn a_view_of_the_past_drives_no_node_of_the_head_out() {
 }
 
 #[test]
-fn an_empty_block_writes_a_handful_of_records() {
+fn empty_block_writes_five_records() {
     let chain = Chain::new(HistoryMode::Archive);
     let (_, before) = chain.storage().io_counts();
     chain.storage().commit(block(chain.storage(), &StateChanges::default(), Vec::new())).unwrap();
@@ -122,7 +118,7 @@ fn an_empty_block_writes_a_handful_of_records() {
 }
 
 #[test]
-fn blocks_that_come_together_write_current_records_once() {
+fn grouped_blocks_write_current_records_once() {
     let puts = |together: bool| {
         let chain = Chain::new(HistoryMode::Archive);
         let storage = chain.storage();
@@ -138,6 +134,6 @@ fn blocks_that_come_together_write_current_records_once() {
         storage.io_counts().1
     };
     let (alone, together) = (puts(false), puts(true));
-    // Of the eight times that each account and each node is written, seven are history only.
+    // Seven of the eight changes to each account and node only write a history entry.
     assert!(together < alone - 7 * TOUCHED, "{alone} records alone, {together} together");
 }

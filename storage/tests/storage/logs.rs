@@ -1,10 +1,10 @@
-//! The log index against a search through all logs.
+//! Tests the log index against a linear search of all logs.
 use crate::chain::{Chain, block, log};
 use alloy_primitives::{Address, B256, Log, U256};
 use pervade_storage::{HistoryMode, LogFilter, StateChanges};
 use proptest::prelude::*;
 
-/// Values of addresses and topics: few, so that filters meet them.
+/// The number of distinct addresses and topics. It is small so that filters often match.
 const VALUES: u8 = 5;
 
 fn logs() -> impl Strategy<Value = Vec<Log>> {
@@ -18,7 +18,7 @@ fn filter() -> impl Strategy<Value = LogFilter> {
     (addresses, prop::collection::vec(topics, 0..=4)).prop_map(|(addresses, topics)| LogFilter { addresses, topics })
 }
 
-/// For each criterion the block has a log that meets it.
+/// Returns whether each criterion matches at least one of the logs.
 fn can_match(filter: &LogFilter, logs: &[Log]) -> bool {
     let by_address = |log: &Log| filter.addresses.contains(&log.address);
     !logs.is_empty()
@@ -33,7 +33,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_index_names_the_blocks_that_a_search_finds(
+    fn index_matches_a_linear_search(
         blocks in prop::collection::vec(logs(), 1..40),
         queries in prop::collection::vec((filter(), 0..45u64, 0..45u64, 1..50usize), 40),
     ) {
@@ -58,7 +58,7 @@ proptest! {
 }
 
 #[test]
-fn a_search_for_what_never_meets_is_given_up_and_goes_on() {
+fn expensive_search_stops_early_and_can_be_resumed() {
     let chain = Chain::new(HistoryMode::Archive);
     for number in 1..=300u64 {
         // Only block 7 has both the address and the topics.
@@ -82,7 +82,7 @@ fn a_search_for_what_never_meets_is_given_up_and_goes_on() {
 }
 
 #[test]
-fn a_search_reads_the_index_and_no_block() {
+fn search_reads_only_the_index() {
     let chain = Chain::new(HistoryMode::Archive);
     for number in 1..=300u64 {
         let logs = vec![log(1, &[1]), log(if number % 100 == 0 { 2 } else { 3 }, &[])];
@@ -93,5 +93,5 @@ fn a_search_reads_the_index_and_no_block() {
     let (before, _) = chain.storage().io_counts();
     assert_eq!(chain.storage().blocks_with_logs(&rare, 0, u64::MAX, 10).unwrap(), [100, 200, 300]);
     let (after, _) = chain.storage().io_counts();
-    assert_eq!(after - before, 2, "one run of keys for each criterion");
+    assert_eq!(after - before, 2, "each criterion must open one iterator");
 }

@@ -1,11 +1,12 @@
-//! What other crates rely on, tried from outside.
+//! Integration tests of the storage crate's public API.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod chain;
 mod content;
+mod corruption;
 mod cost;
-mod damage;
 mod logs;
+mod maintenance;
 mod memory;
 mod model;
 mod observations;
@@ -18,4 +19,3 @@ mod snapshots;
 mod speed;
 mod staged;
 mod state;
-mod upkeep;

@@ -1,4 +1,4 @@
-//! A disk in memory behaves as RocksDB does, and loses power as a machine does.
+//! Tests that the in-memory disk behaves like RocksDB and simulates power loss correctly.
 use crate::{
     chain::{Chain, block, log, spec},
     model::{Model, Operation, address},
@@ -12,7 +12,7 @@ fn operations(number: u64) -> [Operation; 2] {
 }
 
 #[test]
-fn blocks_and_states_are_those_of_rocksdb() {
+fn memory_disk_matches_rocksdb() {
     let options = StorageOptions { history: HistoryMode::Window { blocks: 4 }, ..StorageOptions::default() };
     let mut chain = Chain::new(options.history);
     let disk = MemoryDisk::default();
@@ -26,7 +26,7 @@ fn blocks_and_states_are_those_of_rocksdb() {
             while memory.write_state().unwrap() {}
         }
         assert_eq!(memory.head().hash, chain.storage().head().hash, "block {number}");
-        chain.models[number as usize].assert_is(&memory.latest_view());
+        chain.models[number as usize].assert_matches(&memory.latest_view());
     }
     memory.sync().unwrap();
     drop(memory);
@@ -40,7 +40,7 @@ fn blocks_and_states_are_those_of_rocksdb() {
     chain.assert_history();
 }
 
-/// Blocks with logs and state, until the power is lost or there are eight. Answers the last one that was acknowledged.
+/// Commits blocks with logs and state until a write fails, and returns the last acknowledged block.
 fn commit_blocks(storage: &Storage, changes: &[StateChanges]) -> u64 {
     for (number, changes) in (1..).zip(changes) {
         let executed = block(storage, changes, vec![vec![log(1, &[2])]]);
@@ -52,14 +52,15 @@ fn commit_blocks(storage: &Storage, changes: &[StateChanges]) -> u64 {
 }
 
 #[test]
-fn whichever_write_loses_power_acknowledged_blocks_are_there_and_their_state_is_made_again() {
+fn acknowledged_blocks_survive_power_loss_at_any_write() {
     let spec = spec("");
     let mut model = Model::default();
     let changes: Vec<_> = (1..=8).map(|number| model.apply(&operations(number))).collect();
     let fresh = MemoryDisk::default();
     drop(Storage::open_in_memory(&fresh, &spec, StorageOptions::default()).unwrap());
-    let begun = fresh.operations();
-    for (operation, kept) in (begun..begun + 30).flat_map(|operation| [(operation, 0), (operation, 1), (operation, 9)])
+    let first_operation = fresh.operations();
+    for (operation, kept) in
+        (first_operation..first_operation + 30).flat_map(|operation| [(operation, 0), (operation, 1), (operation, 9)])
     {
         let disk = fresh.duplicate();
         disk.fail_from(operation);
@@ -88,7 +89,7 @@ fn whichever_write_loses_power_acknowledged_blocks_are_there_and_their_state_is_
 }
 
 #[test]
-fn a_disk_that_did_not_sync_is_noticed_at_the_next_start() {
+fn ignored_syncs_are_detected_on_restart() {
     let spec = spec("");
     let disk = MemoryDisk::default();
     let storage = Storage::open_in_memory(&disk, &spec, StorageOptions::default()).unwrap();

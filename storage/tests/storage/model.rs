@@ -1,4 +1,4 @@
-//! A state in plain maps, whose root is computed from nothing: what storage must agree with.
+//! A reference model of the state, which uses plain maps and computes its root from scratch.
 use alloy_consensus::{TrieAccount, constants::KECCAK_EMPTY};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_trie::{
@@ -10,7 +10,7 @@ use pervade_storage::{AccountChange, AccountState, StateChanges, StateReader, St
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// Few accounts and slots, so that blocks meet each other's.
+/// The numbers of accounts and slots are small, so that blocks often change the same keys.
 pub const ADDRESSES: u8 = 6;
 pub const SLOTS: u64 = 8;
 
@@ -43,14 +43,14 @@ impl ModelAccount {
     }
 }
 
-/// Something that a block does to one account.
+/// An operation on one account.
 #[derive(Debug, Clone)]
 pub enum Operation {
-    /// Sets nonce and balance; creates. Both zero: an empty account, as before EIP-161.
+    /// Sets the nonce and balance, creating the account. If both are zero, it is an empty account as before EIP-161.
     Set(Address, u64, u64),
-    /// Sets code; creates.
+    /// Sets the code, creating the account.
     Code(Address, u8),
-    /// Writes a slot, zero deletes; creates.
+    /// Writes a slot, creating the account. Zero deletes the slot.
     Slot(Address, U256, u64),
     /// Removes the account.
     Destroy(Address),
@@ -62,7 +62,7 @@ pub fn address(index: u8) -> Address {
     Address::repeat_byte(index.wrapping_add(1))
 }
 
-/// Some operations of one block.
+/// Generates the operations of one block.
 pub fn operations() -> impl Strategy<Value = Vec<Operation>> {
     let account = || (0..ADDRESSES).prop_map(address);
     let slot = || (0..SLOTS).prop_map(U256::from);
@@ -81,7 +81,7 @@ impl Model {
         state_root_unhashed(self.accounts.iter().map(|(address, account)| (*address, account.trie_account())))
     }
 
-    /// Does a block's operations; answers what execution would hand to storage.
+    /// Applies a block's operations and returns the changes that execution would pass to storage.
     pub fn apply(&mut self, operations: &[Operation]) -> StateChanges {
         let mut changes = StateChanges::default();
         for operation in operations {
@@ -136,8 +136,8 @@ impl Model {
         change.storage.insert(slot, value);
     }
 
-    /// The view reads as this state does, and proves it.
-    pub fn assert_is(&self, view: &StateView) {
+    /// Asserts that the view's values and proofs match this model.
+    pub fn assert_matches(&self, view: &StateView) {
         assert_eq!(view.state_root(), self.root(), "root of block {}", view.number());
         for address in (0..=ADDRESSES).map(address) {
             let expected = self.accounts.get(&address);

@@ -1,14 +1,14 @@
-//! Blocks that go when they are old.
+//! Tests of block pruning.
 use crate::{
     chain::{Chain, block},
-    seals::{naming, spec_with_validators},
+    seals::{spec_with_validators, with_next_validators},
 };
 use alloy_primitives::{Address, B256, Bytes, Log};
 use pervade_storage::{ExecutedBlock, HistoryMode, LogFilter, StateChanges, Storage, StorageError, StorageOptions};
 use std::fs;
 
 const KEPT: u64 = 5;
-/// Those whose hashes a contract can ask for.
+/// The number of ancestors whose hashes a contract can read.
 const ANCESTORS: u64 = 256;
 
 fn options() -> StorageOptions {
@@ -16,20 +16,20 @@ fn options() -> StorageOptions {
     StorageOptions { history, blocks_kept: Some(KEPT), ..StorageOptions::default() }
 }
 
-/// A block with one transaction, which logs something.
+/// Builds a block with one transaction that emits a log.
 fn with_log(storage: &Storage) -> ExecutedBlock {
     let log = Log::new_unchecked(Address::ZERO, vec![B256::ZERO], Bytes::new());
     block(storage, &StateChanges::default(), vec![vec![log]])
 }
 
 #[test]
-fn old_blocks_go_but_for_what_proves_the_validators() {
-    let mut chain = Chain::of(spec_with_validators(), options());
+fn pruning_keeps_the_proofs_of_validator_changes() {
+    let mut chain = Chain::with_spec(spec_with_validators(), options());
     let storage = chain.storage();
     let first = with_log(storage);
     let transaction = *first.block.block.body.transactions[0].tx_hash();
     storage.commit_certified(first, &Bytes::from_static(b"one")).unwrap();
-    storage.commit_certified(naming(storage, b"two"), &Bytes::from_static(b"two")).unwrap();
+    storage.commit_certified(with_next_validators(storage, b"two"), &Bytes::from_static(b"two")).unwrap();
     let old = [1, 2].map(|number| storage.block_hash(number).unwrap().unwrap());
     for _ in 0..ANCESTORS + 40 {
         storage.commit(with_log(storage)).unwrap();
@@ -39,15 +39,15 @@ fn old_blocks_go_but_for_what_proves_the_validators() {
 
     let storage = chain.storage();
     let kept = storage.first_state() - ANCESTORS;
-    assert_eq!(storage.first_block(), kept, "more than {KEPT} blocks, since contracts may ask for their hashes");
-    assert!(matches!(storage.block(kept - 1), Err(StorageError::BlockNotKept { first, .. }) if first == kept));
-    assert!(matches!(storage.receipts(1), Err(StorageError::BlockNotKept { number: 1, .. })));
-    assert!(matches!(storage.transaction_count(2), Err(StorageError::BlockNotKept { number: 2, .. })));
+    assert_eq!(storage.first_block(), kept, "more than {KEPT} blocks must be kept for BLOCKHASH");
+    assert!(matches!(storage.block(kept - 1), Err(StorageError::BlockPruned { first, .. }) if first == kept));
+    assert!(matches!(storage.receipts(1), Err(StorageError::BlockPruned { number: 1, .. })));
+    assert!(matches!(storage.transaction_count(2), Err(StorageError::BlockPruned { number: 2, .. })));
     assert!(storage.block(kept).unwrap().is_some() && storage.receipts(kept).unwrap().is_some());
     assert_eq!(storage.transaction_location(&transaction).unwrap(), None);
     assert!(storage.block(0).unwrap().is_some());
     let filter = LogFilter::default();
-    assert!(matches!(storage.blocks_with_logs(&filter, 1, 9, 9), Err(StorageError::BlockNotKept { .. })));
+    assert!(matches!(storage.blocks_with_logs(&filter, 1, 9, 9), Err(StorageError::BlockPruned { .. })));
     assert_eq!(storage.newest_blocks_with_logs(&filter, 0, kept, 9).unwrap(), (vec![kept], None));
 
     assert_eq!(old.map(|hash| storage.block_number(&hash).unwrap()), [None, Some(2)]);
@@ -58,8 +58,8 @@ fn old_blocks_go_but_for_what_proves_the_validators() {
 }
 
 #[test]
-fn all_blocks_stay_unless_told_otherwise() {
-    let chain = Chain::with(StorageOptions { blocks_kept: None, ..options() });
+fn blocks_are_not_pruned_by_default() {
+    let chain = Chain::with_options(StorageOptions { blocks_kept: None, ..options() });
     for _ in 0..ANCESTORS + 40 {
         chain.storage().commit(with_log(chain.storage())).unwrap();
     }
@@ -69,8 +69,8 @@ fn all_blocks_stay_unless_told_otherwise() {
 }
 
 #[test]
-fn blocks_that_others_need_stay_and_go_at_once_on_request() {
-    let chain = Chain::with(StorageOptions { blocks_kept: Some(KEPT), ..options() });
+fn pinned_blocks_are_pruned_only_after_release() {
+    let chain = Chain::with_options(StorageOptions { blocks_kept: Some(KEPT), ..options() });
     let storage = chain.storage();
     storage.hold_blocks(Some(7));
     for _ in 0..ANCESTORS + 40 {
@@ -85,7 +85,7 @@ fn blocks_that_others_need_stay_and_go_at_once_on_request() {
     assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }
 
-/// Adds so many blocks as an import does.
+/// Commits blocks without syncing, as an import does.
 fn import(storage: &Storage, blocks: u64) {
     for _ in 0..blocks {
         storage.commit_unsynced(with_log(storage), None).unwrap();
@@ -93,24 +93,24 @@ fn import(storage: &Storage, blocks: u64) {
 }
 
 #[test]
-fn the_witness_may_name_a_block_that_has_gone_since() {
-    let mut chain = Chain::with(options());
+fn durable_head_marker_may_point_to_a_pruned_block() {
+    let mut chain = Chain::with_options(options());
     chain.storage().commit(with_log(chain.storage())).unwrap();
-    // What a kill leaves of it during an import, and a power loss while a node catches up.
+    // A stale marker remains after a kill during an import, or a power loss during block sync.
     let path = chain.dir.path().join("head");
-    let witness = fs::read(&path).unwrap();
+    let stale_marker = fs::read(&path).unwrap();
     import(chain.storage(), ANCESTORS + 40);
     chain.storage().sync().unwrap();
     assert!(chain.storage().first_block() > 1);
     chain.storage = None;
-    fs::write(&path, witness).unwrap();
+    fs::write(&path, stale_marker).unwrap();
     chain.open();
     assert_eq!(chain.storage().head().number(), ANCESTORS + 41);
     assert_eq!(chain.storage().header(1).unwrap(), None);
 }
 
 #[test]
-fn states_go_for_good_with_the_headers_before_them() {
+fn state_pruned_with_its_headers_stays_unavailable() {
     let mut chain = Chain::new(HistoryMode::Archive);
     import(chain.storage(), ANCESTORS + 40);
     chain.storage().sync().unwrap();

@@ -1,4 +1,4 @@
-//! Which directories are taken, and what is said of the others.
+//! Tests of opening a data directory, and of the errors for unusable ones.
 use crate::{
     chain::{Chain, spec},
     model::{Model, Operation, address},
@@ -13,7 +13,7 @@ fn read_only() -> StorageOptions {
 }
 
 #[test]
-fn a_genesis_with_code_and_storage_becomes_block_0() {
+fn genesis_with_code_and_storage_becomes_block_0() {
     let slot = |slot: u8, value: u8| format!(r#""0x{slot:064x}":"0x{value:064x}""#);
     let alloc = format!(
         r#""{:x}":{{"balance":"0x5","nonce":"0x1","code":"0x6001","storage":{{{},{}}}}},"{:x}":{{"balance":"0x0"}}"#,
@@ -33,7 +33,7 @@ fn a_genesis_with_code_and_storage_becomes_block_0() {
         let account = model.accounts.get_mut(&address(0)).unwrap();
         account.code = vec![0x60, 1].into();
         account.storage.insert(U256::from(1), U256::from(2));
-        model.assert_is(&storage.latest_view());
+        model.assert_matches(&storage.latest_view());
         assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
     }
 }
@@ -52,17 +52,17 @@ fn open_genesis_of(accounts: u64) {
 }
 
 #[test]
-fn a_genesis_of_several_batches_has_the_root_of_its_header() {
+fn multi_batch_genesis_has_the_header_root() {
     open_genesis_of(70_000);
 }
 
 #[test]
-fn slow_a_genesis_of_a_million_accounts_is_written() {
+fn slow_writes_genesis_with_a_million_accounts() {
     open_genesis_of(1_000_000);
 }
 
 #[test]
-fn a_directory_of_another_chain_is_refused_and_stays() {
+fn rejects_directory_of_another_chain_without_changing_it() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.storage = None;
     let other = spec(r#""0000000000000000000000000000000000000001":{"balance":"0x1"}"#);
@@ -74,19 +74,19 @@ fn a_directory_of_another_chain_is_refused_and_stays() {
 }
 
 #[test]
-fn a_second_process_is_told_that_the_directory_is_in_use() {
+fn rejects_directory_that_is_in_use() {
     let chain = Chain::new(HistoryMode::Archive);
     let error = Storage::open(chain.dir.path(), &chain.spec, StorageOptions::default()).unwrap_err();
     assert!(matches!(&error, StorageError::DataDirectoryInUse { path } if path == chain.dir.path()), "{error}");
 }
 
 #[test]
-fn reading_only_works_beside_a_writer_and_writes_nothing() {
+fn read_only_works_alongside_a_writer_and_rejects_writes() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.commit(&[Operation::Set(address(0), 1, 1)]);
     chain.storage().sync().unwrap();
     let reader = Storage::open(chain.dir.path(), &chain.spec, read_only()).unwrap();
-    chain.models[1].assert_is(&reader.latest_view());
+    chain.models[1].assert_matches(&reader.latest_view());
     assert_eq!(reader.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
     assert!(reader.stats().unwrap().columns.iter().any(|column| column.name == "accounts"));
     assert!(matches!(reader.commit(chain.replayed(1)), Err(StorageError::ReadOnly { .. })));
@@ -97,7 +97,7 @@ fn reading_only_works_beside_a_writer_and_writes_nothing() {
 }
 
 #[test]
-fn reading_only_a_crashed_directory_replays_in_memory() {
+fn read_only_replays_a_crashed_directory_in_memory() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.storage().pause_background_writer(true);
     for number in 1..=3 {
@@ -114,7 +114,7 @@ fn reading_only_a_crashed_directory_replays_in_memory() {
 }
 
 #[test]
-fn reading_only_makes_no_directory() {
+fn read_only_does_not_create_a_directory() {
     let dir = tempfile::tempdir().unwrap();
     for path in [dir.path().to_owned(), dir.path().join("missing")] {
         let error = Storage::open(&path, &spec(""), read_only()).unwrap_err();
@@ -124,7 +124,7 @@ fn reading_only_makes_no_directory() {
 }
 
 #[test]
-fn a_path_that_is_a_file_is_named() {
+fn rejects_path_that_is_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "x").unwrap();
@@ -145,7 +145,7 @@ fn put_meta(chain: &mut Chain, key: &str, value: &[u8], column: Option<&str>) {
 }
 
 #[test]
-fn a_newer_format_is_named_even_with_columns_that_are_unknown() {
+fn reports_newer_format_despite_unknown_columns() {
     let mut chain = Chain::new(HistoryMode::Archive);
     put_meta(&mut chain, "format", &(FORMAT_VERSION + 1).to_be_bytes(), Some("of_the_future"));
     let error = Storage::open(chain.dir.path(), &chain.spec, StorageOptions::default()).unwrap_err();
@@ -154,7 +154,7 @@ fn a_newer_format_is_named_even_with_columns_that_are_unknown() {
 }
 
 #[test]
-fn an_interrupted_creation_starts_anew() {
+fn interrupted_initialization_restarts_from_scratch() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.storage = None;
     {
@@ -170,20 +170,20 @@ fn an_interrupted_creation_starts_anew() {
 }
 
 #[test]
-fn a_kill_while_an_unfinished_database_is_removed_does_no_harm() {
+fn recovers_from_a_kill_while_deleting_an_incomplete_database() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.storage = None;
-    // It is out of the way then, and some of its files are gone.
-    let remains = chain.dir.path().join("remains");
-    fs::rename(chain.dir.path().join("db"), &remains).unwrap();
-    fs::remove_file(remains.join("CURRENT")).unwrap();
+    // The database has already been moved aside, and some of its files have been deleted.
+    let discarded = chain.dir.path().join("remains");
+    fs::rename(chain.dir.path().join("db"), &discarded).unwrap();
+    fs::remove_file(discarded.join("CURRENT")).unwrap();
     chain.open();
     chain.assert_history();
-    assert!(!remains.exists());
+    assert!(!discarded.exists());
 }
 
 #[test]
-fn the_window_may_change_between_starts() {
+fn history_window_can_change_between_restarts() {
     let mut chain = Chain::new(HistoryMode::Archive);
     for number in 1..=20 {
         chain.commit(&[Operation::Set(address(0), number, 1)]);
@@ -199,14 +199,14 @@ fn the_window_may_change_between_starts() {
     assert_eq!(chain.storage().first_state(), 26);
     chain.options.history = HistoryMode::Archive;
     chain.open();
-    assert_eq!(chain.storage().first_state(), 26, "what is gone stays gone");
+    assert_eq!(chain.storage().first_state(), 26, "pruned state must stay unavailable");
     chain.commit(&[Operation::Set(address(0), 31, 1)]);
     assert_eq!(chain.storage().first_state(), 26);
     chain.assert_history();
 }
 
 #[test]
-fn what_a_shorter_window_has_cost_stays_gone_if_a_state_was_held_meanwhile() {
+fn pruned_state_stays_unavailable_after_pinning_and_restart() {
     let mut chain = Chain::new(HistoryMode::Archive);
     for number in 1..=20 {
         chain.commit(&[Operation::Set(address(0), number, 1)]);

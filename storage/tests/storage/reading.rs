@@ -1,4 +1,4 @@
-//! Blocks, transactions and receipts come back as they were committed.
+//! Tests that blocks, transactions and receipts are read back as they were committed.
 use crate::{
     chain::{Chain, block, log, receipt, transaction},
     model::{Operation, address},
@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256};
 use pervade_storage::{ExecutedBlock, HistoryMode, StateChanges, StorageError, TransactionLocation};
 use std::sync::Arc;
 
-/// Two whole records of 64 and a part of one.
+/// The number of transactions, which fills two chunks of 64 and part of a third.
 const TRANSACTIONS: u32 = 150;
 
 fn assert_readable(chain: &Chain, executed: &ExecutedBlock) {
@@ -36,7 +36,7 @@ fn assert_readable(chain: &Chain, executed: &ExecutedBlock) {
 }
 
 #[test]
-fn a_block_reads_the_same_from_memory_and_from_disk() {
+fn block_reads_the_same_from_memory_and_disk() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let logs = (0..TRANSACTIONS).map(|index| vec![log(1, &[2]); index as usize % 4]).collect();
     let executed = block(chain.storage(), &StateChanges::default(), logs);
@@ -54,7 +54,7 @@ fn a_block_reads_the_same_from_memory_and_from_disk() {
 }
 
 #[test]
-fn what_is_not_there_is_none() {
+fn unknown_items_are_none() {
     let chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
     let at = TransactionLocation { block_number: 1, index: 0 };
@@ -68,7 +68,7 @@ fn what_is_not_there_is_none() {
 }
 
 #[test]
-fn an_unwound_block_leaves_nothing_behind() {
+fn unwound_block_leaves_no_records() {
     let chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
     let logs = vec![vec![log(1, &[2])]; 70];
@@ -83,14 +83,14 @@ fn an_unwound_block_leaves_nothing_behind() {
     assert_eq!(storage.blocks_with_logs(&Default::default(), 0, 9, 9).unwrap(), Vec::<u64>::new());
     let stats = storage.stats().unwrap();
     assert_eq!(stats.head.0, 0);
-    // Another block takes its place.
+    // Another block can be committed at the same height.
     let other = block(storage, &StateChanges::default(), vec![vec![]]);
     storage.commit(other.clone()).unwrap();
     assert_readable(&chain, &other);
 }
 
 #[test]
-fn only_the_next_whole_block_is_taken() {
+fn commit_only_accepts_a_consistent_child_of_the_head() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let first = block(chain.storage(), &StateChanges::default(), vec![vec![]]);
     let mut short = first.clone();
@@ -104,7 +104,10 @@ fn only_the_next_whole_block_is_taken() {
     assert!(matches!(chain.storage().commit(other_state), Err(StorageError::StateRoot { number: 1, .. })));
 
     chain.storage().commit(first.clone()).unwrap();
-    assert!(matches!(chain.storage().commit(first), Err(StorageError::NotNext { number: 1, head_number: 1, .. })));
+    assert!(matches!(
+        chain.storage().commit(first),
+        Err(StorageError::NotChildOfHead { number: 1, head_number: 1, .. })
+    ));
     chain.open();
     assert_eq!(chain.storage().head().number(), 1);
     assert_eq!(chain.storage().failure(), None);
@@ -124,7 +127,7 @@ fn subscribers_get_every_block_in_order() {
 }
 
 #[test]
-fn who_is_told_of_a_block_does_not_keep_its_state() {
+fn without_state_releases_the_state_update() {
     let chain = Chain::new(HistoryMode::Archive);
     let executed = block(chain.storage(), &StateChanges::default(), Vec::new());
     let state = Arc::downgrade(&executed.state);

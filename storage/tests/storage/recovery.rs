@@ -1,4 +1,4 @@
-//! What survives a crash, and what is executed again.
+//! Tests of crash recovery and replay.
 use crate::{
     chain::{Chain, block, copy_directory, log},
     model::{Operation, address},
@@ -7,7 +7,7 @@ use alloy_primitives::U256;
 use pervade_storage::{HistoryMode, StateChanges, Storage, StorageError};
 use std::{fs, path::PathBuf};
 
-fn busy(chain: &mut Chain, blocks: u64) {
+fn commit_blocks(chain: &mut Chain, blocks: u64) {
     for number in 1..=blocks {
         let slot = U256::from(number % 3);
         chain.commit(&[Operation::Set(address(0), number, 1), Operation::Slot(address(1), slot, number % 2)]);
@@ -15,12 +15,12 @@ fn busy(chain: &mut Chain, blocks: u64) {
 }
 
 #[test]
-fn after_a_crash_the_blocks_are_there_and_their_state_is_made_again() {
+fn crash_keeps_blocks_and_replays_their_state() {
     let mut chain = Chain::new(HistoryMode::Archive);
-    busy(&mut chain, 3);
+    commit_blocks(&mut chain, 3);
     chain.storage().sync().unwrap();
     chain.storage().pause_background_writer(true);
-    busy(&mut chain, 4);
+    commit_blocks(&mut chain, 4);
     chain.crash();
     let storage = chain.storage();
     assert_eq!(storage.head().number(), 7);
@@ -31,7 +31,7 @@ fn after_a_crash_the_blocks_are_there_and_their_state_is_made_again() {
     assert!(matches!(pending, Err(StorageError::ReplayPending { first: 4, last: 7 })));
     assert!(matches!(storage.unwind(2), Err(StorageError::ReplayPending { .. })));
 
-    // Only the next one, and only with the state that it had.
+    // Replay only accepts the next block, and only with its original state.
     let mut wrong = chain.replayed(4);
     wrong.block = storage.block(5).unwrap().unwrap();
     assert!(matches!(storage.replay(wrong), Err(StorageError::NotReplaying { number: 5 })));
@@ -39,7 +39,7 @@ fn after_a_crash_the_blocks_are_there_and_their_state_is_made_again() {
     other.state = std::sync::Arc::new(storage.latest_view().update(&StateChanges::default()).unwrap());
     assert!(matches!(storage.replay(other), Err(StorageError::StateRoot { number: 4, .. })));
 
-    // A second crash half-way.
+    // Crash again in the middle of the replay.
     storage.replay(chain.replayed(4)).unwrap();
     storage.sync().unwrap();
     storage.pause_background_writer(true);
@@ -51,12 +51,12 @@ fn after_a_crash_the_blocks_are_there_and_their_state_is_made_again() {
     chain.assert_history();
     let replay = chain.storage().replay(block(chain.storage(), &StateChanges::default(), Vec::new()));
     assert!(matches!(replay, Err(StorageError::NotReplaying { number: 8 })));
-    busy(&mut chain, 2);
+    commit_blocks(&mut chain, 2);
     chain.open();
     chain.assert_history();
 }
 
-/// A directory as a kill at this moment would leave it, opened.
+/// Opens a copy of the directory as a kill at this moment would leave it.
 fn killed(chain: &Chain) -> (tempfile::TempDir, Storage) {
     let dir = tempfile::tempdir().unwrap();
     copy_directory(chain.dir.path(), dir.path());
@@ -68,12 +68,12 @@ fn killed(chain: &Chain) -> (tempfile::TempDir, Storage) {
 fn every_committed_block_survives_a_kill_right_after_it() {
     let mut chain = Chain::new(HistoryMode::Window { blocks: 4 });
     for number in 1..=12 {
-        busy(&mut chain, 1);
+        commit_blocks(&mut chain, 1);
         let (_dir, copy) = killed(&chain);
         assert_eq!(copy.head().number(), number);
         let state = copy.latest_view().number();
         assert!(copy.blocks_to_replay().is_none_or(|(first, last)| (first, last) == (state + 1, number)));
-        chain.models[state as usize].assert_is(&copy.latest_view());
+        chain.models[state as usize].assert_matches(&copy.latest_view());
         assert_eq!(copy.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
     }
 }
@@ -85,11 +85,11 @@ fn log_file(chain: &Chain) -> PathBuf {
 }
 
 #[test]
-fn a_torn_tail_of_unsynced_state_costs_only_the_state() {
+fn torn_wal_tail_loses_only_unsynced_state() {
     let mut chain = Chain::new(HistoryMode::Archive);
-    busy(&mut chain, 4);
+    commit_blocks(&mut chain, 4);
     chain.storage().sync().unwrap();
-    busy(&mut chain, 1);
+    commit_blocks(&mut chain, 1);
     chain.storage().sync().unwrap();
     let killed = tempfile::tempdir().unwrap();
     copy_directory(chain.dir.path(), killed.path());
@@ -107,7 +107,7 @@ fn a_torn_tail_of_unsynced_state_costs_only_the_state() {
 }
 
 #[test]
-fn acknowledged_blocks_lost_by_the_disk_are_noticed() {
+fn detects_acknowledged_blocks_lost_by_the_disk() {
     let mut chain = Chain::new(HistoryMode::Archive);
     for _ in 0..20 {
         let executed = block(chain.storage(), &StateChanges::default(), vec![vec![log(1, &[2])]; 70]);

@@ -1,4 +1,4 @@
-//! Certificates, changes of the validator set, and evidence, beside the blocks they belong to.
+//! Tests of commit certificates, validator set changes and equivocation evidence.
 use crate::{
     chain::{Chain, block, copy_directory},
     model::Operation,
@@ -12,10 +12,10 @@ use pervade_storage::{
 use rocksdb::{DB, Options};
 use std::sync::Arc;
 
-/// A chain whose headers name validators.
+/// Creates a chain whose headers commit to a validator set.
 fn with_validators() -> Chain {
     let options = StorageOptions { history: HistoryMode::Archive, ..StorageOptions::default() };
-    Chain::of(spec_with_validators(), options)
+    Chain::with_spec(spec_with_validators(), options)
 }
 
 pub fn spec_with_validators() -> ChainSpec {
@@ -28,8 +28,8 @@ fn empty(storage: &Storage) -> ExecutedBlock {
     block(storage, &StateChanges::default(), Vec::new())
 }
 
-/// An empty block that names this set for the next one.
-pub fn naming(storage: &Storage, set: &'static [u8]) -> ExecutedBlock {
+/// Builds an empty block that makes `set` the validator set of the next block.
+pub fn with_next_validators(storage: &Storage, set: &'static [u8]) -> ExecutedBlock {
     let executed = empty(storage);
     let mut block = RecoveredBlock::clone(&executed.block);
     block.block.header.extra_data = keccak256(set).into();
@@ -42,7 +42,7 @@ fn commit_certified(storage: &Storage, certificate: &'static [u8]) {
 }
 
 #[test]
-fn a_certificate_is_there_as_soon_as_its_block_and_survives_a_kill() {
+fn certificate_is_stored_with_its_block_and_survives_a_kill() {
     let chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
     assert_eq!(storage.certificate(1).unwrap(), None);
@@ -60,14 +60,14 @@ fn a_certificate_is_there_as_soon_as_its_block_and_survives_a_kill() {
 }
 
 #[test]
-fn changes_of_the_validators_are_found_by_block_and_in_order() {
+fn validator_changes_are_found_by_block_and_in_order() {
     let chain = with_validators();
     let storage = chain.storage();
-    // However blocks come, the changes are there.
+    // Every commit method must record the changes.
     storage.commit(empty(storage)).unwrap();
-    storage.commit(naming(storage, b"two")).unwrap();
+    storage.commit(with_next_validators(storage, b"two")).unwrap();
     storage.commit_certified(empty(storage), &Bytes::from_static(b"c")).unwrap();
-    storage.commit_unsynced(naming(storage, b"four"), None).unwrap();
+    storage.commit_unsynced(with_next_validators(storage, b"four"), None).unwrap();
     storage.commit_unsynced(ExecutedBlock { next_validators: Some(b"four".into()), ..empty(storage) }, None).unwrap();
     let at = |number| storage.last_validator_change(number).unwrap().map(|change| change.number);
     assert_eq!([0, 1, 2, 3, 4, 5, 99].map(at), [None, None, Some(2), Some(2), Some(4), Some(4), Some(4)]);
@@ -85,25 +85,26 @@ fn changes_of_the_validators_are_found_by_block_and_in_order() {
 }
 
 #[test]
-fn a_block_that_names_validators_comes_with_them() {
+fn validator_change_requires_the_matching_set() {
     let chain = with_validators();
     let storage = chain.storage();
     for next_validators in [None, Some(Bytes::from_static(b"others"))] {
-        let error = storage.commit(ExecutedBlock { next_validators, ..naming(storage, b"these") }).unwrap_err();
+        let error =
+            storage.commit(ExecutedBlock { next_validators, ..with_next_validators(storage, b"these") }).unwrap_err();
         assert!(matches!(error, StorageError::Inconsistent { number: 1, .. }), "{error}");
     }
     assert_eq!(storage.head().number(), 0);
     let plain = Chain::new(HistoryMode::Archive);
-    plain.storage().commit(naming(plain.storage(), b"what a miner likes")).unwrap();
+    plain.storage().commit(with_next_validators(plain.storage(), b"arbitrary extra data")).unwrap();
     assert_eq!(plain.storage().last_validator_change(1).unwrap(), None, "a chain without validators");
 }
 
 #[test]
-fn the_check_finds_changes_that_do_not_follow_the_headers() {
+fn check_finds_validator_changes_that_contradict_headers() {
     let chain = with_validators();
     let storage = chain.storage();
-    storage.commit(naming(storage, b"one")).unwrap();
-    storage.commit(naming(storage, b"two")).unwrap();
+    storage.commit(with_next_validators(storage, b"one")).unwrap();
+    storage.commit(with_next_validators(storage, b"two")).unwrap();
     storage.sync().unwrap();
     let change = |number, set: &'static [u8]| ValidatorChange { number, next_validators: set.into() };
     let wrong = [
@@ -121,11 +122,11 @@ fn the_check_finds_changes_that_do_not_follow_the_headers() {
 }
 
 #[test]
-fn a_block_that_is_taken_back_takes_its_seal_along() {
+fn unwind_removes_certificate_and_validator_change() {
     let chain = with_validators();
     let storage = chain.storage();
     storage.commit(empty(storage)).unwrap();
-    storage.commit_certified(naming(storage, b"v"), &Bytes::from_static(b"c")).unwrap();
+    storage.commit_certified(with_next_validators(storage, b"v"), &Bytes::from_static(b"c")).unwrap();
     storage.unwind(1).unwrap();
     storage.commit(empty(storage)).unwrap();
     assert_eq!(chain.storage().certificate(2).unwrap(), None);
@@ -133,11 +134,11 @@ fn a_block_that_is_taken_back_takes_its_seal_along() {
 }
 
 #[test]
-fn evidence_is_kept_once_and_up_to_its_limit() {
+fn evidence_is_deduplicated_and_limited_per_height() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let storage = chain.storage();
     assert!(storage.add_equivocation(7, b"twice").unwrap());
-    assert!(!storage.add_equivocation(7, b"twice").unwrap(), "the same again is nothing new");
+    assert!(!storage.add_equivocation(7, b"twice").unwrap(), "a duplicate must be ignored");
     assert!(storage.add_equivocation(8, b"twice").unwrap());
     for index in 1..EQUIVOCATIONS_PER_HEIGHT_MAX {
         assert!(storage.add_equivocation(7, format!("{index}").as_bytes()).unwrap(), "{index}");
@@ -151,7 +152,7 @@ fn evidence_is_kept_once_and_up_to_its_limit() {
     assert_eq!(storage.equivocations(0, 3).unwrap().len(), 3);
 }
 
-/// Format 1 is format 2 without three columns.
+/// Downgrades a directory to format 1, which lacks three columns of format 2.
 fn make_format_1(chain: &mut Chain) {
     chain.storage = None;
     let path = chain.dir.path().join("db");
@@ -164,7 +165,7 @@ fn make_format_1(chain: &mut Chain) {
 }
 
 #[test]
-fn a_directory_of_format_1_is_brought_up_to_date() {
+fn upgrades_format_1() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.commit(&[Operation::Set(crate::model::address(0), 1, 1)]);
     chain.storage().sync().unwrap();

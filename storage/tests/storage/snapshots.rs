@@ -1,4 +1,4 @@
-//! The state after a block, taken apart and put together elsewhere.
+//! Tests of exporting the state of a block and restoring it in another directory.
 use crate::{
     chain::{Chain, block},
     model::operations,
@@ -7,7 +7,7 @@ use alloy_consensus::constants::KECCAK_EMPTY;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS;
 use pervade_storage::{
-    AccountChange, AccountState, Begun, ExecutedBlock, HistoryMode, PART_RECORDS_MAX, Restore, SnapshotHead,
+    AccountChange, AccountState, ExecutedBlock, HistoryMode, PART_RECORDS_MAX, Restore, RestoreStatus, SnapshotHead,
     StateChanges, StateItem, StatePart, StateReader, Storage, StorageError, StorageOptions,
 };
 use proptest::prelude::*;
@@ -19,7 +19,7 @@ use std::{
     },
 };
 
-/// More than one part can have, by much.
+/// A record count that clearly exceeds the size of one part.
 const MANY: u64 = PART_RECORDS_MAX as u64 + 4_000;
 
 fn account(nonce: u64, code: &Bytes) -> AccountState {
@@ -41,7 +41,8 @@ fn commit(chain: &mut Chain, changes: StateChanges) {
     chain.changes.push(changes);
 }
 
-/// Block 1: many accounts. Block 2: a contract with many slots, some with few, and long values. Block 3 changes of all some.
+/// Creates a chain of three blocks. Block 1 adds many accounts. Block 2 adds one large contract, several small ones and
+/// blobs. Block 3 changes some of each.
 fn chain() -> Chain {
     let mut chain = Chain::new(HistoryMode::Archive);
     let (none, code) = (Bytes::new(), Bytes::from_static(&[1, 2, 3]));
@@ -59,9 +60,9 @@ fn chain() -> Chain {
         set(&mut second, address(index), account(1, &code), slots(index));
     }
     let value = |seed: u8| Bytes::from(vec![seed; 100]);
-    let named = |seed: u8| U256::from_be_bytes(keccak256(value(seed)).0);
-    let named_slots = [(U256::from(1), named(1)), (U256::from(2), named(2)), (U256::from(3), named(2))];
-    set(&mut second, CONTRACT_DATABASE_ADDRESS, account(1, &none), named_slots.into_iter());
+    let blob_hash = |seed: u8| U256::from_be_bytes(keccak256(value(seed)).0);
+    let references = [(U256::from(1), blob_hash(1)), (U256::from(2), blob_hash(2)), (U256::from(3), blob_hash(2))];
+    set(&mut second, CONTRACT_DATABASE_ADDRESS, account(1, &none), references.into_iter());
     second.content.extend([1, 2].map(|seed| (keccak256(value(seed)), value(seed))));
     commit(&mut chain, second);
 
@@ -100,7 +101,7 @@ fn snapshot_head(storage: &Storage, number: u64) -> SnapshotHead {
     }
 }
 
-fn begin(dir: &Path, head: &SnapshotHead) -> Result<Restore, StorageError> {
+fn start_restore(dir: &Path, head: &SnapshotHead) -> Result<Restore, StorageError> {
     let block = &head.block.block;
     Restore::open(dir, &StorageOptions::default(), block.hash, block.header().state_root)
 }
@@ -113,14 +114,14 @@ fn put(restore: &Restore, item: &StateItem) -> Result<bool, StorageError> {
     }
 }
 
-/// Another chain of the same genesis, which begins with this state.
+/// Restores `items` into a new directory with the same genesis.
 fn restored(chain: &Chain, items: &[StateItem], number: u64) -> Chain {
-    let mut other = Chain::of(crate::chain::spec(""), chain.options.clone());
+    let mut other = Chain::with_spec(crate::chain::spec(""), chain.options.clone());
     other.storage = None;
     std::fs::remove_dir_all(other.dir.path().join("db")).unwrap();
     std::fs::remove_file(other.dir.path().join("head")).unwrap();
     let head = snapshot_head(chain.storage(), number);
-    let restore = begin(other.dir.path(), &head).unwrap();
+    let restore = start_restore(other.dir.path(), &head).unwrap();
     for item in items {
         put(&restore, item).unwrap();
     }
@@ -129,58 +130,58 @@ fn restored(chain: &Chain, items: &[StateItem], number: u64) -> Chain {
     other
 }
 
-fn assert_whole(storage: &Storage) {
+fn assert_intact(storage: &Storage) {
     storage.sync().unwrap();
     assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }
 
 #[test]
-fn a_directory_can_begin_with_the_state_after_any_block_and_go_on() {
+fn restored_directory_matches_and_accepts_new_blocks() {
     let chain = chain();
     for number in [2, 3] {
         let items = items(chain.storage(), number);
         let parts = items.iter().filter(|item| matches!(item, StateItem::Part(_))).count();
         assert!(parts > 40, "{parts} parts: accounts, many slots, and 20 accounts with few");
         let other = restored(&chain, &items, number);
-        assert_eq!(self::items(other.storage(), number), items, "it is the same state, cut alike");
-        assert_whole(other.storage());
+        assert_eq!(self::items(other.storage(), number), items, "the restored state must export identical items");
+        assert_intact(other.storage());
 
         let storage = other.storage();
         assert_eq!((storage.head().number(), storage.first_block()), (number, number));
-        assert!(matches!(storage.block(1), Err(StorageError::BlockNotKept { number: 1, first }) if first == number));
+        assert!(matches!(storage.block(1), Err(StorageError::BlockPruned { number: 1, first }) if first == number));
         assert!(matches!(
             storage.blocks_with_logs(&Default::default(), 0, 9, 9),
-            Err(StorageError::BlockNotKept { .. })
+            Err(StorageError::BlockPruned { .. })
         ));
         assert!(storage.block(0).unwrap().is_some());
-        assert_eq!(storage.block_hash(1).unwrap(), chain.storage().block_hash(1).unwrap(), "contracts ask for it");
+        assert_eq!(storage.block_hash(1).unwrap(), chain.storage().block_hash(1).unwrap(), "needed for BLOCKHASH");
         assert_eq!(storage.certificate(number).unwrap(), Some(Bytes::from_static(b"certificate")));
         if let Some(next) = chain.changes.get(number as usize) {
             storage.commit(block(storage, next, Vec::new())).unwrap();
             assert_eq!(storage.head().hash, chain.storage().head().hash);
-            assert_whole(storage);
+            assert_intact(storage);
         }
     }
 }
 
 #[test]
-fn what_was_interrupted_goes_on_and_is_never_taken_for_whole() {
+fn interrupted_restore_resumes_and_cannot_be_opened() {
     let chain = chain();
     let (items, head) = (items(chain.storage(), 3), snapshot_head(chain.storage(), 3));
     let dir = tempfile::tempdir().unwrap();
     let half = items.len() / 2;
     for stop in [1, half] {
-        let restore = begin(dir.path(), &head).unwrap();
+        let restore = start_restore(dir.path(), &head).unwrap();
         for (index, item) in items[..stop].iter().enumerate() {
-            assert_eq!(put(&restore, item).unwrap(), stop == 1 || index > 0, "a part is taken once");
+            assert_eq!(put(&restore, item).unwrap(), stop == 1 || index > 0, "a part must be applied only once");
         }
-        assert!(matches!(restore.finish(&chain.spec, &head), Err(StorageError::Unproved { .. })));
+        assert!(matches!(restore.finish(&chain.spec, &head), Err(StorageError::InvalidSnapshot { .. })));
         let opened = Storage::open(dir.path(), &chain.spec, StorageOptions::default());
         assert!(matches!(opened, Err(StorageError::UnfinishedSnapshot { .. })));
     }
-    let restore = begin(dir.path(), &head).unwrap();
-    assert!(matches!(begin(dir.path(), &head), Err(StorageError::DataDirectoryInUse { .. })));
-    // Slots are known to be missing when their account is there.
+    let restore = start_restore(dir.path(), &head).unwrap();
+    assert!(matches!(start_restore(dir.path(), &head), Err(StorageError::DataDirectoryInUse { .. })));
+    // Slots are only recorded as missing once their account is present, so two passes are needed.
     for item in items.iter().rev().chain(items.iter().rev()).filter(|item| matches!(item, StateItem::Part(_))) {
         put(&restore, item).unwrap();
     }
@@ -189,37 +190,37 @@ fn what_was_interrupted_goes_on_and_is_never_taken_for_whole() {
         put(&restore, item).unwrap();
     }
     restore.finish(&chain.spec, &head).unwrap();
-    assert!(matches!(begin(dir.path(), &head), Err(StorageError::NotEmpty { .. })));
-    assert_whole(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
+    assert!(matches!(start_restore(dir.path(), &head), Err(StorageError::NotEmpty { .. })));
+    assert_intact(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
 }
 
 #[test]
-fn a_note_stays_with_what_was_put_before_it() {
+fn piece_marks_persist_with_earlier_writes() {
     let chain = chain();
     let (items, head) = (items(chain.storage(), 3), snapshot_head(chain.storage(), 3));
     let dir = tempfile::tempdir().unwrap();
-    let begun = || Restore::begun(dir.path(), &StorageOptions::default()).unwrap();
-    assert_eq!(begun(), Begun::Nothing);
-    drop(begin(dir.path(), &head).unwrap());
-    assert_eq!(begun(), Begun::Nothing, "nothing of the state has come");
-    let restore = begin(dir.path(), &head).unwrap();
+    let status = || Restore::status(dir.path(), &StorageOptions::default()).unwrap();
+    assert_eq!(status(), RestoreStatus::Empty);
+    drop(start_restore(dir.path(), &head).unwrap());
+    assert_eq!(status(), RestoreStatus::Empty, "no state has been received yet");
+    let restore = start_restore(dir.path(), &head).unwrap();
     let (all, more) = (B256::repeat_byte(1), B256::repeat_byte(2));
-    assert!(!restore.is_noted(&all).unwrap());
+    assert!(!restore.has_piece(&all).unwrap());
     items.iter().for_each(|item| _ = put(&restore, item).unwrap());
-    restore.note(&all).unwrap();
+    restore.mark_piece(&all).unwrap();
     drop(restore);
-    assert_eq!(begun(), Begun::Snapshot(head.block.block.hash));
-    let restore = begin(dir.path(), &head).unwrap();
-    assert!(restore.is_noted(&all).unwrap() && !restore.is_noted(&more).unwrap());
-    restore.check_whole().unwrap();
+    assert_eq!(status(), RestoreStatus::Snapshot(head.block.block.hash));
+    let restore = start_restore(dir.path(), &head).unwrap();
+    assert!(restore.has_piece(&all).unwrap() && !restore.has_piece(&more).unwrap());
+    restore.check_complete().unwrap();
     restore.finish(&chain.spec, &head).unwrap();
-    assert_eq!(begun(), Begun::Chain);
-    assert_whole(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
-    assert_eq!(begun(), Begun::Chain);
+    assert_eq!(status(), RestoreStatus::Chain);
+    assert_intact(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
+    assert_eq!(status(), RestoreStatus::Chain);
 }
 
-/// An account alone, with its proof: a part as nobody cuts the state who means well.
-fn alone(storage: &Storage, items: &[StateItem], address: Address) -> StatePart {
+/// Builds a part with a single account and its proof, which an honest exporter never produces.
+fn single_account_part(storage: &Storage, items: &[StateItem], address: Address) -> StatePart {
     let record = items.iter().find_map(|item| {
         let StateItem::Part(part) = item else { return None };
         let bytes = part.has_accounts().then(|| part.encoded())?;
@@ -227,7 +228,7 @@ fn alone(storage: &Storage, items: &[StateItem], address: Address) -> StatePart 
         Some(bytes[at..=at + usize::from(bytes[at])].to_vec())
     });
     let mut above = storage.latest_view().proof(&address, &[]).unwrap().nodes;
-    above.pop().expect("the leaf is no node above it");
+    above.pop().expect("the last proof node is the leaf, which is not above the part");
     let mut bytes = [&[0, 64][..], keccak256(address).as_slice(), &[above.len() as u8]].concat();
     for node in above {
         bytes.extend((node.len() as u16).to_be_bytes());
@@ -240,51 +241,53 @@ fn alone(storage: &Storage, items: &[StateItem], address: Address) -> StatePart 
 }
 
 #[test]
-fn a_state_that_somebody_began_to_cut_otherwise_becomes_whole() {
+fn restore_accepts_parts_from_different_splits() {
     let chain = chain();
     let (items, head) = (items(chain.storage(), 3), snapshot_head(chain.storage(), 3));
     let dir = tempfile::tempdir().unwrap();
-    let restore = begin(dir.path(), &head).unwrap();
+    let restore = start_restore(dir.path(), &head).unwrap();
     let address = address(5);
-    assert!(restore.put(&alone(chain.storage(), &items, address)).unwrap());
-    // Its slots come before the part that has it once more, and not again.
-    let is_of_it = |item: &&StateItem| matches!(item, StateItem::Part(part) if part.encoded()[1..21] == address[..]);
-    let (slots, others): (Vec<_>, Vec<_>) = items.iter().partition(is_of_it);
+    assert!(restore.put(&single_account_part(chain.storage(), &items, address)).unwrap());
+    // The account's slots arrive once, before the regular part that contains the account again.
+    let is_its_storage =
+        |item: &&StateItem| matches!(item, StateItem::Part(part) if part.encoded()[1..21] == address[..]);
+    let (slots, others): (Vec<_>, Vec<_>) = items.iter().partition(is_its_storage);
     assert_eq!(slots.len(), 1);
     for item in slots.into_iter().chain(others) {
         assert!(put(&restore, item).unwrap());
     }
     restore.finish(&chain.spec, &head).unwrap();
-    assert_whole(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
+    assert_intact(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
 }
 
 #[test]
-fn slots_are_not_missing_again_when_their_accounts_come_once_more() {
+fn duplicate_accounts_do_not_mark_their_slots_missing_again() {
     let chain = chain();
     let (items, head) = (items(chain.storage(), 3), snapshot_head(chain.storage(), 3));
     let dir = tempfile::tempdir().unwrap();
-    let restore = begin(dir.path(), &head).unwrap();
+    let restore = start_restore(dir.path(), &head).unwrap();
     let address = address(5);
-    restore.put(&alone(chain.storage(), &items, address)).unwrap();
-    let is_of_it = |item: &&StateItem| matches!(item, StateItem::Part(part) if part.encoded()[1..21] == address[..]);
-    let (slots, others): (Vec<_>, Vec<_>) = items.iter().partition(is_of_it);
+    restore.put(&single_account_part(chain.storage(), &items, address)).unwrap();
+    let is_its_storage =
+        |item: &&StateItem| matches!(item, StateItem::Part(part) if part.encoded()[1..21] == address[..]);
+    let (slots, others): (Vec<_>, Vec<_>) = items.iter().partition(is_its_storage);
     slots.into_iter().for_each(|item| assert!(put(&restore, item).unwrap()));
-    // All accounts around it, as a part that is said to lie beside it.
+    // Send the part that contains the account, but with the path of a sibling.
     let [first, second] = [0, 4].map(|shift| (keccak256(address)[0] >> (4 - shift)) & 15);
     let around = items.iter().find_map(|item| match item {
         StateItem::Part(part) => Some(part.encoded()).filter(|bytes| bytes[..3] == [0, 1, first << 4]),
         _ => None,
     });
-    let beside = [&[0, 2, (first << 4) | ((second + 1) % 16)], &around.unwrap()[3..]].concat();
-    assert!(restore.put(&StatePart::decode(&beside).unwrap()).unwrap());
+    let mislabeled = [&[0, 2, (first << 4) | ((second + 1) % 16)], &around.unwrap()[3..]].concat();
+    assert!(restore.put(&StatePart::decode(&mislabeled).unwrap()).unwrap());
     others.into_iter().for_each(|item| _ = put(&restore, item).unwrap());
-    restore.check_whole().unwrap();
+    restore.check_complete().unwrap();
     restore.finish(&chain.spec, &head).unwrap();
-    assert_whole(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
+    assert_intact(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
 }
 
 #[test]
-fn a_state_that_is_held_does_not_leave_the_window() {
+fn pinned_state_is_not_pruned() {
     let chain = Chain::new(HistoryMode::Window { blocks: 2 });
     let storage = chain.storage();
     let add = |count: u64| {
@@ -308,38 +311,38 @@ fn a_state_that_is_held_does_not_leave_the_window() {
 }
 
 #[test]
-fn the_remains_of_another_snapshot_are_removed() {
+fn partial_restore_of_another_block_is_discarded() {
     let chain = chain();
     let dir = tempfile::tempdir().unwrap();
-    let other = begin(dir.path(), &snapshot_head(chain.storage(), 2)).unwrap();
+    let other = start_restore(dir.path(), &snapshot_head(chain.storage(), 2)).unwrap();
     put(&other, &items(chain.storage(), 2)[0]).unwrap();
     drop(other);
     let head = snapshot_head(chain.storage(), 3);
-    let restore = begin(dir.path(), &head).unwrap();
+    let restore = start_restore(dir.path(), &head).unwrap();
     items(chain.storage(), 3).iter().for_each(|item| _ = put(&restore, item).unwrap());
     restore.finish(&chain.spec, &head).unwrap();
-    assert_whole(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
+    assert_intact(&Storage::open(dir.path(), &chain.spec, StorageOptions::default()).unwrap());
 }
 
 #[test]
-fn a_changed_part_is_refused_whatever_bit_was_turned() {
+fn rejects_part_with_any_flipped_bit() {
     let chain = chain();
     let dir = tempfile::tempdir().unwrap();
-    let restore = begin(dir.path(), &snapshot_head(chain.storage(), 3)).unwrap();
+    let restore = start_restore(dir.path(), &snapshot_head(chain.storage(), 3)).unwrap();
     let items = items(chain.storage(), 3);
     let Some(StateItem::Part(part)) = items.first() else { panic!("accounts come first") };
     let good = part.encoded();
     for bit in (0..good.len() * 8).step_by(good.len() / 30) {
         let mut forged = good.clone();
         forged[bit / 8] ^= 1 << (bit % 8);
-        let taken = StatePart::decode(&forged).and_then(|part| restore.put(&part));
-        assert!(matches!(taken, Err(StorageError::Unproved { .. })), "bit {bit}: {taken:?}");
+        let result = StatePart::decode(&forged).and_then(|part| restore.put(&part));
+        assert!(matches!(result, Err(StorageError::InvalidSnapshot { .. })), "bit {bit}: {result:?}");
     }
     assert!(restore.put(part).unwrap());
 }
 
 #[test]
-fn a_snapshot_can_be_read_while_another_process_adds_blocks() {
+fn export_works_while_another_process_commits() {
     let chain = Arc::new(chain());
     let done = Arc::new(AtomicBool::new(false));
     let (writer, stop) = (chain.clone(), done.clone());
@@ -359,7 +362,7 @@ fn a_snapshot_can_be_read_while_another_process_adds_blocks() {
         let reader = Storage::open(chain.dir.path(), &chain.spec, options).unwrap();
         let number = reader.written_state().unwrap();
         assert!(!items(&reader, number).is_empty());
-        // And by the process itself, of a block that is left behind meanwhile.
+        // The writing process exports the same state, even though its head has moved on.
         assert_eq!(items(chain.storage(), number), items(&reader, number));
     }
     done.store(true, Ordering::SeqCst);
@@ -370,20 +373,20 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
-    fn the_state_after_every_block_comes_back(blocks in prop::collection::vec(operations(), 1..6)) {
+    fn state_of_every_block_round_trips(blocks in prop::collection::vec(operations(), 1..6)) {
         let mut chain = Chain::new(HistoryMode::Archive);
         blocks.iter().for_each(|operations| chain.commit(operations));
         chain.storage().sync().unwrap();
         for number in 1..=blocks.len() as u64 {
             let other = restored(&chain, &items(chain.storage(), number), number);
-            chain.models[number as usize].assert_is(&other.storage().latest_view());
-            assert_whole(other.storage());
+            chain.models[number as usize].assert_matches(&other.storage().latest_view());
+            assert_intact(other.storage());
         }
     }
 }
 
 #[test]
-fn content_of_a_state_is_what_its_slots_name() {
+fn export_includes_the_blobs_that_slots_reference() {
     let chain = chain();
     let values = |number| {
         let items = items(chain.storage(), number);
@@ -398,19 +401,19 @@ fn content_of_a_state_is_what_its_slots_name() {
 }
 
 #[test]
-fn a_long_value_that_was_left_out_is_missed_once_and_can_be_put_back() {
+fn omitted_blob_is_detected_on_read_and_can_be_restored() {
     let chain = chain();
     let all = items(chain.storage(), 3);
     let (contents, without): (Vec<_>, Vec<_>) =
         all.iter().cloned().partition(|item| matches!(item, StateItem::Content(_)));
-    let [StateItem::Content(contents)] = contents.as_slice() else { panic!("one item has them") };
+    let [StateItem::Content(contents)] = contents.as_slice() else { panic!("expected one blob item") };
     let bytes = contents[0].bytes.clone();
     let hash = keccak256(&bytes);
 
     let other = restored(&chain, &without, 3);
     let storage = other.storage();
-    let bad = || storage.look_at_content(u64::MAX).unwrap().bad;
-    assert_eq!(bad(), [] as [B256; 0], "nobody has missed it yet");
+    let bad = || storage.scrub_content(u64::MAX).unwrap().bad;
+    assert_eq!(bad(), [] as [B256; 0], "no read has failed yet");
     for missed in [hash, B256::repeat_byte(0xee)] {
         let read = storage.latest_view().content(&missed);
         assert!(matches!(read, Err(StorageError::MissingContent { .. })), "{read:?}");
@@ -419,9 +422,9 @@ fn a_long_value_that_was_left_out_is_missed_once_and_can_be_put_back() {
     assert_eq!(storage.restore_content(&[bytes]).unwrap(), 1);
     assert_eq!(bad(), [] as [B256; 0]);
     assert_eq!(items(storage, 3), all);
-    assert_whole(storage);
+    assert_intact(storage);
 
-    // What no slot names was made up by whoever asked.
+    // A hash that no slot references can only come from a state override.
     assert!(storage.latest_view().content(&B256::repeat_byte(0xee)).is_err());
     assert_eq!(bad(), [] as [B256; 0]);
 }

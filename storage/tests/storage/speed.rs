@@ -1,18 +1,18 @@
-//! Times of full blocks, printed for a look by hand.
+//! Prints the timings of full blocks for manual inspection.
 use crate::chain::{Chain, block};
 use alloy_consensus::constants::KECCAK_EMPTY;
 use alloy_primitives::{Address, U256, keccak256};
 use pervade_storage::{AccountChange, AccountState, HistoryMode, StateChanges};
 use std::{fs, sync::Arc, time::Instant};
 
-/// Transactions of each measurement.
+/// The number of transactions per measurement.
 const TRANSACTIONS: u64 = 50_000;
 
 fn account(index: u64) -> Address {
     Address::from_slice(&keccak256(index.to_be_bytes())[..20])
 }
 
-/// Seconds of CPU that this process has taken.
+/// Returns the CPU time of this process, in seconds.
 fn cpu_seconds() -> f64 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap();
     let fields: Vec<_> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
@@ -47,7 +47,8 @@ fn measure(name: &str, chain: &Chain, block_transactions: u64, accounts: impl Fn
     let cpu = cpu_seconds() - cpu_before;
     let each = |seconds: f64| seconds * 1e6 / TRANSACTIONS as f64;
     println!(
-        "{name}, {block_transactions} a block: microseconds a transaction: update {:.1}, commit {:.1}; CPU with making the block {:.1}",
+        "{name}, {block_transactions} per block: µs per transaction: update {:.1}, commit {:.1}; CPU including \
+         block construction {:.1}",
         each(update),
         each(commit),
         each(cpu)
@@ -55,16 +56,16 @@ fn measure(name: &str, chain: &Chain, block_transactions: u64, accounts: impl Fn
 }
 
 #[test]
-fn slow_times_of_full_blocks_are_printed() {
+fn slow_prints_full_block_timings() {
     let chain = Chain::new(HistoryMode::default());
-    let some =
-        |round: u64, count: u64, of: u64| (0..count).map(move |index| (index * 7919 + round * 31) % of).collect();
+    let sample =
+        |round: u64, count: u64, total: u64| (0..count).map(move |index| (index * 7919 + round * 31) % total).collect();
     measure("no account", &chain, 200, |_| Vec::new());
     measure("no account", &chain, 5_000, |_| Vec::new());
     measure("400 senders to 400 others", &chain, 5_000, |_| (0..800).collect());
-    measure("400 senders to 400 others", &chain, 200, |round| some(round, 320, 800));
+    measure("400 senders to 400 others", &chain, 200, |round| sample(round, 320, 800));
     measure("new accounts", &chain, 5_000, |round| (0..5_000).map(|index| 1_000_000 + round * 5_000 + index).collect());
     measure("old accounts", &chain, 5_000, |round| {
-        some(round, 5_000, 50_000).into_iter().map(|index: u64| 1_000_000 + index).collect()
+        sample(round, 5_000, 50_000).into_iter().map(|index: u64| 1_000_000 + index).collect()
     });
 }

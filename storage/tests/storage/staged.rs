@@ -1,4 +1,4 @@
-//! Several blocks in one commit.
+//! Tests of committing several blocks with one sync.
 use crate::{
     chain::{Chain, block},
     model::{Operation, address},
@@ -14,7 +14,7 @@ fn open(chain: &Chain, disk: &MemoryDisk) -> Storage {
     Storage::open_in_memory(disk, &chain.spec, StorageOptions::default()).unwrap()
 }
 
-/// Stages as many blocks as fit, and tries one more.
+/// Stages the maximum number of blocks and checks that one more is rejected.
 fn stage(chain: &mut Chain, storage: &Storage) -> StagedBlocks {
     let mut staged = StagedBlocks::new(storage);
     let committed = chain.storage().subscribe();
@@ -22,25 +22,25 @@ fn stage(chain: &mut Chain, storage: &Storage) -> StagedBlocks {
         chain.commit(&[Operation::Set(address(0), number, 1)]);
         let executed = committed.recv().unwrap();
         assert_eq!(staged.push(executed.clone(), Bytes::from(vec![number as u8])).is_ok(), number <= BLOCKS);
-        assert!(staged.push(executed, Bytes::new()).is_err(), "it does not follow itself");
+        assert!(staged.push(executed, Bytes::new()).is_err(), "a block cannot be its own child");
     }
     staged
 }
 
 #[test]
-fn staged_blocks_are_seen_by_their_children_and_by_others_once_durable() {
+fn staged_blocks_are_only_visible_to_others_after_commit() {
     let (mut chain, disk) = (Chain::new(HistoryMode::Archive), MemoryDisk::default());
     let storage = open(&chain, &disk);
     let staged = stage(&mut chain, &storage);
-    chain.models[STAGED_BLOCKS_MAX].assert_is(&staged.view());
+    chain.models[STAGED_BLOCKS_MAX].assert_matches(&staged.view());
     for number in 0..=BLOCKS {
         assert_eq!(staged.view().block_hash(number).unwrap(), chain.storage().block_hash(number).unwrap());
     }
     assert_eq!((storage.head().number(), storage.block_hash(1).unwrap()), (0, None));
-    chain.models[0].assert_is(&storage.latest_view());
+    chain.models[0].assert_matches(&storage.latest_view());
 
     staged.commit().unwrap();
-    chain.models[STAGED_BLOCKS_MAX].assert_is(&storage.latest_view());
+    chain.models[STAGED_BLOCKS_MAX].assert_matches(&storage.latest_view());
     drop(storage);
     disk.restart(0);
     let storage = open(&chain, &disk);
@@ -49,7 +49,7 @@ fn staged_blocks_are_seen_by_their_children_and_by_others_once_durable() {
 }
 
 #[test]
-fn a_commit_that_fails_shows_none_of_its_blocks() {
+fn failed_commit_publishes_no_blocks() {
     let (mut chain, disk) = (Chain::new(HistoryMode::Archive), MemoryDisk::default());
     let storage = open(&chain, &disk);
     let staged = stage(&mut chain, &storage);

@@ -1,4 +1,4 @@
-//! State, history and proofs against the model.
+//! Tests state, history and proofs against the reference model.
 use crate::{
     chain::Chain,
     model::{Operation, address, operations},
@@ -7,19 +7,19 @@ use alloy_primitives::U256;
 use pervade_storage::{HistoryMode, NODE_CACHE_BYTES_DEFAULT, StateReader, StorageError, StorageOptions};
 use proptest::prelude::*;
 
-/// What happens to a chain.
+/// A step in a randomized test run.
 #[derive(Debug, Clone)]
 enum Step {
     Commit(Vec<Operation>),
     /// Waits for the background writer.
     Sync,
-    /// Closes and opens.
+    /// Closes and reopens the directory.
     Reopen,
-    /// Loses what was not written in the background.
+    /// Loses the state that the background writer has not written.
     Crash,
-    /// Takes so many blocks back, inside the window.
+    /// Unwinds up to this many blocks, within the history window.
     Unwind(u64),
-    /// Holds the background writer back, or lets it go.
+    /// Pauses or resumes the background writer.
     Pause(bool),
 }
 
@@ -34,21 +34,21 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// None, too few for one trie, and plenty.
+/// Generates a disabled cache, one that is too small for a trie, or a large one.
 fn node_cache_bytes() -> impl Strategy<Value = usize> {
     prop_oneof![Just(0), Just(16 << 10), Just(NODE_CACHE_BYTES_DEFAULT)]
 }
 
 fn run(history: HistoryMode, node_cache_bytes: usize, steps: Vec<Step>) {
-    let mut chain = Chain::with(StorageOptions { history, node_cache_bytes, ..StorageOptions::default() });
+    let mut chain = Chain::with_options(StorageOptions { history, node_cache_bytes, ..StorageOptions::default() });
     let mut unwritten = 0;
     for step in steps {
         match step {
-            // A paused writer makes the commit after the sixteenth wait for ever.
+            // With the writer paused, a seventeenth commit would block forever.
             Step::Commit(operations) if unwritten < 15 => {
                 chain.commit(&operations);
                 unwritten += 1;
-                chain.models.last().unwrap().assert_is(&chain.storage().latest_view());
+                chain.models.last().unwrap().assert_matches(&chain.storage().latest_view());
             }
             Step::Commit(_) => {}
             Step::Sync => {
@@ -80,7 +80,7 @@ fn run(history: HistoryMode, node_cache_bytes: usize, steps: Vec<Step>) {
         }
     }
     if history == HistoryMode::Archive {
-        chain.assert_history(); // a window moves on meanwhile
+        chain.assert_history(); // A window could advance concurrently.
     }
     chain.storage().pause_background_writer(false);
     chain.storage().sync().unwrap();
@@ -95,7 +95,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 8, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_block_of_an_archive_reads_as_a_state_built_from_nothing(
+    fn every_archived_state_matches_the_model(
         cache in node_cache_bytes(),
         steps in prop::collection::vec(step(), 1..25),
     ) {
@@ -103,7 +103,7 @@ proptest! {
     }
 
     #[test]
-    fn every_block_of_a_window_reads_as_a_state_built_from_nothing(
+    fn every_state_in_the_window_matches_the_model(
         cache in node_cache_bytes(),
         steps in prop::collection::vec(step(), 1..25),
     ) {
@@ -112,11 +112,11 @@ proptest! {
 }
 
 proptest! {
-    // What a chain costs grows with the square of its length: each block is read as of each later one.
+    // The cost of a case is quadratic in the chain length, because each block is read as of each later one.
     #![proptest_config(ProptestConfig { cases: 40, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
-    fn slow_long_chains_read_as_states_built_from_nothing(
+    fn slow_long_chains_match_the_model(
         window in prop::option::of(1..20u64),
         cache in node_cache_bytes(),
         steps in prop::collection::vec(step(), 50..120),
@@ -126,7 +126,7 @@ proptest! {
 }
 
 #[test]
-fn an_existing_empty_account_is_not_an_absent_one() {
+fn empty_account_differs_from_absent_account() {
     let mut chain = Chain::new(HistoryMode::Archive);
     chain.commit(&[Operation::Set(address(0), 0, 0)]);
     let account = chain.storage().latest_view().account(&address(0)).unwrap();
@@ -138,7 +138,7 @@ fn an_existing_empty_account_is_not_an_absent_one() {
 }
 
 #[test]
-fn a_contract_destroyed_and_made_again_in_one_block_keeps_no_slot() {
+fn contract_recreated_in_one_block_loses_its_old_slots() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let slots: Vec<_> = (0..8).map(|slot| Operation::Slot(address(0), U256::from(slot), 7)).collect();
     chain.commit(&slots);
@@ -156,7 +156,7 @@ fn a_contract_destroyed_and_made_again_in_one_block_keeps_no_slot() {
 }
 
 #[test]
-fn a_view_stays_as_it_is_while_blocks_are_added_and_written() {
+fn view_is_unaffected_by_later_commits() {
     let mut chain = Chain::new(HistoryMode::Window { blocks: 30 });
     let mut views = vec![chain.storage().latest_view()];
     for number in 1..=20u64 {
@@ -164,17 +164,17 @@ fn a_view_stays_as_it_is_while_blocks_are_added_and_written() {
         chain.commit(&[Operation::Set(address(0), number, number), Operation::Slot(address(1), slot, number % 4)]);
         views.push(chain.storage().latest_view());
         for (view, model) in views.iter().zip(&chain.models) {
-            model.assert_is(view);
+            model.assert_matches(view);
         }
     }
     chain.storage().sync().unwrap();
     for (view, model) in views.iter().zip(&chain.models) {
-        model.assert_is(view);
+        model.assert_matches(view);
     }
 }
 
 #[test]
-fn a_view_whose_block_left_the_window_says_so() {
+fn view_outside_the_window_returns_pruned() {
     let mut chain = Chain::new(HistoryMode::Window { blocks: 3 });
     chain.commit(&[Operation::Set(address(0), 1, 1)]);
     let view = chain.storage().view_at(1).unwrap();
@@ -191,7 +191,7 @@ fn a_view_whose_block_left_the_window_says_so() {
 }
 
 #[test]
-fn an_update_on_an_old_block_is_that_of_a_side_branch() {
+fn update_on_an_old_block_computes_a_side_branch() {
     let mut chain = Chain::new(HistoryMode::Archive);
     let slots: Vec<_> = (0..8).map(|slot| Operation::Slot(address(0), U256::from(slot), 7)).collect();
     chain.commit(&slots);

@@ -1,4 +1,4 @@
-// Defaults, but for the compiler, which would be a download, and the node's address.
+// Default settings, except for the node's URL and a local compiler that avoids a download.
 import ethers from '@nomicfoundation/hardhat-ethers';
 import ignition from '@nomicfoundation/hardhat-ignition-ethers';
 import tests from '@nomicfoundation/hardhat-node-test-runner';

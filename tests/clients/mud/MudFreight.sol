@@ -5,7 +5,8 @@ import {StoreCore} from "@latticexyz/store/src/StoreCore.sol";
 import {StoreRead} from "@latticexyz/store/src/StoreRead.sol";
 import {Customers, Positions, Shipments, ShipmentsData} from "./codegen/index.sol";
 
-/// @notice What PlainFreight does, on tables of MUD's Store. The contract is the store itself, so that no call goes through a World.
+/// @notice PlainFreight implemented on MUD Store tables. The contract is its own store, so no call goes through a
+/// World.
 contract MudFreight is StoreRead {
     address private immutable operator = msg.sender;
     uint256 private last;

@@ -1,12 +1,12 @@
 #!/usr/bin/env node
-// Compiles MudFreight.sol on the tables that MUD's own generator makes of `config`. To run it: `npm ci --ignore-scripts` here, and
-// ../run.sh --install.
+// Generates MUD tables from `config` and compiles MudFreight.sol with them. First run `npm ci --ignore-scripts` here,
+// and `../run.sh --install`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { defineStore } from '@latticexyz/store';
 import { tablegen } from '@latticexyz/store/codegen';
 
-const folder = new URL('./', import.meta.url);
+const directory = new URL('./', import.meta.url);
 const config = defineStore({
   sourceDirectory: '.',
   tables: {
@@ -21,10 +21,10 @@ const config = defineStore({
     Positions: { schema: { id: 'uint256', positions: 'uint128[]' }, key: ['id'] },
   },
 });
-await tablegen({ rootDir: folder.pathname, config });
+await tablegen({ rootDir: directory.pathname, config });
 
 const file = 'MudFreight.sol';
-const read = (name) => readFileSync(new URL(name.startsWith('@') ? `node_modules/${name}` : name, folder), 'utf8');
+const read = (name) => readFileSync(new URL(name.startsWith('@') ? `node_modules/${name}` : name, directory), 'utf8');
 const input = {
   language: 'Solidity',
   sources: { [file]: { content: read(file) } },
@@ -35,8 +35,8 @@ const input = {
     outputSelection: { [file]: { MudFreight: ['evm.bytecode.object'] } },
   },
 };
-const solc = createRequire(new URL('../', folder))('solc');
+const solc = createRequire(new URL('../', directory))('solc');
 const output = JSON.parse(solc.compile(JSON.stringify(input), { import: (name) => ({ contents: read(name) }) }));
 const errors = (output.errors ?? []).filter(({ severity }) => severity === 'error');
 if (errors.length > 0) throw new Error(errors.map((error) => error.formattedMessage).join('\n'));
-writeFileSync(new URL('../../contracts/MudFreight.hex', folder), output.contracts[file].MudFreight.evm.bytecode.object + '\n');
+writeFileSync(new URL('../../contracts/MudFreight.hex', directory), output.contracts[file].MudFreight.evm.bytecode.object + '\n');

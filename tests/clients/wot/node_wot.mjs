@@ -1,11 +1,11 @@
-// Things of node-wot, one for each protocol: node_wot.mjs BROKER. Writes their descriptions as one line of JSON, and serves them.
+// Serves one node-wot thing per protocol, and prints their descriptions as one line of JSON: node_wot.mjs BROKER
 import coap from '@node-wot/binding-coap';
 import http from '@node-wot/binding-http';
 import mqtt from '@node-wot/binding-mqtt';
 import core from '@node-wot/core';
 
 const [uri] = process.argv.slice(2);
-// Else a description has a form for each address of this machine.
+// Without a static address, a description has a form for each address of this machine.
 core.Helpers.setStaticAddress('127.0.0.1');
 const servers = {
   HTTP: new http.HttpServer({ port: 0 }), CoAP: new coap.CoapServer({ port: 0 }), MQTT: new mqtt.MqttBrokerServer({ uri }),
@@ -17,7 +17,7 @@ async function serve(protocol, server) {
   const wot = await servient.start();
   const thing = await wot.produce({
     id: `urn:example:node-wot:${protocol}`, title: `node-wot-${protocol}`,
-    // Whoever observes a property over CoAP ends this whole program: github.com/eclipse-thingweb/node-wot/issues/1233.
+    // Observing a property over CoAP crashes this process: github.com/eclipse-thingweb/node-wot/issues/1233.
     properties: { level: { type: 'integer', observable: true, 'pervade:follow': protocol !== 'CoAP' } },
     actions: { double: { input: { type: 'integer' }, output: { type: 'integer' } } },
     events: { doubled: { data: { type: 'integer' } } },
@@ -37,6 +37,6 @@ async function serve(protocol, server) {
   return [protocol, thing.getThingDescription()];
 }
 
-// Its libraries write to the console, too.
+// The libraries also write to stdout, so the reader looks for the line that is JSON.
 const things = await Promise.all(Object.entries(servers).map(([protocol, server]) => serve(protocol, server)));
 console.log(JSON.stringify(Object.fromEntries(things)));

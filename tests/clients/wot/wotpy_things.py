@@ -1,5 +1,7 @@
-"""Things of wotpy, one for each protocol: wotpy_things.py BROKER PORT PORT PORT PORT PORT.
-Writes their descriptions as one line of JSON, and serves them."""
+"""Serves one wotpy thing per protocol, and prints their descriptions as one line of JSON.
+
+Usage: wotpy_things.py BROKER PORT PORT PORT PORT PORT
+"""
 
 import asyncio
 import json
@@ -11,7 +13,7 @@ from wotpy.protocols.http.server import HTTPServer
 from wotpy.protocols.mqtt.server import MQTTServer
 from wotpy.wot.servient import Servient
 
-BROKER, HTTP_PORT, COAP_PORT, *CATALOGUE_PORTS = sys.argv[1], *map(int, sys.argv[2:])
+BROKER, HTTP_PORT, COAP_PORT, *CATALOG_PORTS = sys.argv[1], *map(int, sys.argv[2:])
 
 
 async def serve(protocol, server, catalogue_port):
@@ -32,14 +34,14 @@ async def serve(protocol, server, catalogue_port):
     thing.set_action_handler("double", double)
     await thing.properties["level"].write(1)
     thing.expose()
-    # The catalogue is served by this loop, too.
-    answer = await asyncio.to_thread(urlopen, f"http://127.0.0.1:{catalogue_port}/{thing.url_name}")
-    return json.load(answer)
+    # Fetch in a thread, because this event loop also serves the catalog.
+    response = await asyncio.to_thread(urlopen, f"http://127.0.0.1:{catalogue_port}/{thing.url_name}")
+    return json.load(response)
 
 
 async def main():
     servers = {"HTTP": HTTPServer(HTTP_PORT), "CoAP": CoAPServer(COAP_PORT), "MQTT": MQTTServer(BROKER)}
-    things = {protocol: await serve(protocol, server, port) for (protocol, server), port in zip(servers.items(), CATALOGUE_PORTS)}
+    things = {protocol: await serve(protocol, server, port) for (protocol, server), port in zip(servers.items(), CATALOG_PORTS)}
     print(json.dumps(things), flush=True)
     await asyncio.Event().wait()
 

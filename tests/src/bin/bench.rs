@@ -1,19 +1,18 @@
-//! Benchmarks: against another node, part by part, of a cluster, and gas against time. See `pervade_tests::load`,
-//! `components`, `cluster` and `gas`.
+//! The benchmark runner. See the `load`, `components`, `cluster`, `gas` and `explorer` modules of `pervade_tests`.
 use clap::{Parser, Subcommand};
 use pervade_tests::{
     cluster::{ThroughputOptions, throughput},
-    components::{ComponentOptions, DueOptions, measure, measure_due},
+    components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
+    explorer::{ExplorerOptions, bench_explorer},
     gas::{GasOptions, measure as measure_gas},
     load::{CompareOptions, compare},
-    page::{PageOptions, look},
 };
 
-/// The node's own.
+/// The same allocator as in the node.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Measures pervade
+/// Run Pervade's benchmarks
 #[derive(Parser)]
 struct Arguments {
     #[command(subcommand)]
@@ -22,31 +21,31 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// The same load on pervade and on anvil, alternating: medians and ratios
+    /// Run the same load against Pervade and anvil in turn, and print medians and ratios
     Compare(CompareOptions),
-    /// Sender recovery, execution, state root and commit, one by one
+    /// Measure sender recovery, execution, state root and commit separately
     Components(ComponentOptions),
-    /// Blocks while requests and triggers wait, and when most of them are due at once
-    Due(DueOptions),
-    /// Validators on this machine next to a development node, or an older version: transactions a second, CPU of each
+    /// Measure blocks while many requests and triggers are pending, and when many triggers are due at once
+    Scheduled(ScheduledOptions),
+    /// Compare the throughput and CPU use of local validators with a development node or an older version
     Cluster(ThroughputOptions),
-    /// Time and disk that a unit of gas takes: every function of the precompiles, next to loops of SLOAD and SSTORE
+    /// Measure the time and disk space per unit of gas of each precompile function, relative to SLOAD and SSTORE loops
     Gas(GasOptions),
-    /// A network with 10,000 things and 1,000,000 readings, for a command that looks at its page
-    Page(PageOptions),
+    /// Load a network with 10,000 things and 1,000,000 readings, then run a command against its explorer
+    Explorer(ExplorerOptions),
 }
 
 fn main() -> eyre::Result<()> {
     match Arguments::parse().command {
         Command::Compare(options) => Ok(compare(&options)?),
         Command::Components(options) => measure(&options),
-        Command::Due(options) => measure_due(&options),
+        Command::Scheduled(options) => measure_scheduled(&options),
         Command::Cluster(options) => {
-            let folder = tempfile::Builder::new().prefix("pervade-bench-").tempdir()?;
-            println!("{}", throughput(folder.path(), &options)?);
+            let directory = tempfile::Builder::new().prefix("pervade-bench-").tempdir()?;
+            println!("{}", throughput(directory.path(), &options)?);
             Ok(())
         }
         Command::Gas(options) => measure_gas(&options),
-        Command::Page(options) => tokio::runtime::Runtime::new()?.block_on(look(&options)),
+        Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
     }
 }

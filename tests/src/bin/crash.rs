@@ -1,35 +1,35 @@
-//! Crashes a node again and again and tells whether anything acknowledged got lost.
+//! Crashes a node repeatedly and checks that no acknowledged data is lost.
 //!
 //! ```text
-//! crash kill  [--rounds 50] [--seed N]                    kill -9 under load
-//! crash power [--rounds 50] [--seed N] [--ignore 'db/*.log']  power loss; --ignore: with these syncs left out
+//! crash kill  [--rounds 50] [--seed N]                        SIGKILL under load
+//! crash power [--rounds 50] [--seed N] [--ignore 'db/*.log']  power loss, optionally ignoring some syncs
 //! ```
 use clap::Parser;
 use pervade_tests::crash::{CrashKind, CrashRun};
 use std::process::ExitCode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Kind {
-    /// kill -9
+enum CrashMode {
+    /// Kill the process with SIGKILL
     Kill,
-    /// What was not synced is lost or torn
+    /// Simulate a power loss, which drops or tears unsynced writes
     Power,
 }
 
-/// Crashes a node again and again and tells whether anything acknowledged got lost
+/// Crash a node repeatedly and check that no acknowledged data is lost
 #[derive(Debug, Parser)]
 struct Args {
-    kind: Kind,
-    /// How often
+    kind: CrashMode,
+    /// Number of crashes
     #[arg(long, default_value_t = 50)]
     rounds: usize,
-    /// Decides load, moments and damage (default: another one each time; it is printed)
+    /// Random seed for the load, the crash times and the corruption [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Pattern of files in the data directory whose syncs do not count (power)
+    /// Ignore the syncs of data directory files that match this pattern (power only)
     #[arg(long)]
     ignore: Option<String>,
-    /// Keeps the data directory
+    /// Keep the data directory after the run
     #[arg(long)]
     keep: bool,
 }
@@ -38,15 +38,15 @@ struct Args {
 async fn main() -> eyre::Result<ExitCode> {
     let args = Args::parse();
     let kind = match args.kind {
-        Kind::Kill => CrashKind::Kill,
-        Kind::Power => CrashKind::PowerLoss { ignore_syncs_of: args.ignore },
+        CrashMode::Kill => CrashKind::Kill,
+        CrashMode::Power => CrashKind::PowerLoss { ignore_syncs_of: args.ignore },
     };
     let seed = args.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
     println!("seed {seed}");
-    let folder = tempfile::Builder::new().prefix("pervade-crash-").tempdir()?;
-    let report = CrashRun { kind, rounds: args.rounds, seed, verbose: true }.run(folder.path()).await;
+    let dir = tempfile::Builder::new().prefix("pervade-crash-").tempdir()?;
+    let report = CrashRun { kind, rounds: args.rounds, seed, verbose: true }.run(dir.path()).await;
     if args.keep || report.as_ref().map_or(true, |report| !report.losses.is_empty()) {
-        println!("data directory and log: {}", folder.keep().display());
+        println!("data directory and log: {}", dir.keep().display());
     }
     let report = report?;
     for loss in report.losses.iter().take(20) {

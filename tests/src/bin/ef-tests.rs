@@ -1,28 +1,28 @@
-//! Runs Ethereum's own tests through chain specification, storage, trie and executor: `ef-tests DIR`.
+//! Runs the Ethereum conformance tests against the chain specification, storage, trie and executor: `ef-tests DIR`.
 use clap::Parser;
 use pervade_tests::ef;
 use std::{path::PathBuf, process::ExitCode};
 
-/// Runs every Ethereum test below the given files and folders, prints each failure with its cause and the totals.
+/// Run the Ethereum tests in the given files and directories, and print each failure and the totals
 #[derive(Parser)]
 struct Arguments {
-    /// Files or folders.
+    /// Files or directories that contain tests
     #[arg(required = true)]
     paths: Vec<PathBuf>,
-    /// Run only tests whose file or name contains this text.
+    /// Run only tests whose path or name contains this string
     #[arg(long)]
     filter: Option<String>,
-    /// Threads.
+    /// Number of threads
     #[arg(long, default_value_t = 2)]
     threads: usize,
-    /// Print the name of each test that passes, too.
+    /// Also print the tests that pass
     #[arg(long)]
     verbose: bool,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let options = ef::Options { filter: arguments.filter, threads: arguments.threads, verbose: arguments.verbose };
+    let options = ef::EfOptions { filter: arguments.filter, threads: arguments.threads, verbose: arguments.verbose };
     match ef::run(&arguments.paths, &options) {
         Ok(report) => {
             println!("{report}");

@@ -1,11 +1,11 @@
-//! What gateways do between contracts and things, with real nodes and real servers. See `pervade_tests::gateway`.
+//! Runs the end-to-end gateway scenarios against real nodes, brokers and servers. See `pervade_tests::gateway`.
 use clap::{Parser, Subcommand};
 use pervade_tests::gateway::{
-    CommandOptions, FleetOptions, Protocol, ThroughputOptions, archive, asset_tracking, cellar, command_once,
+    BrokerProtocol, CommandOptions, FleetOptions, ThroughputOptions, archive, asset_tracking, cellar, command_once,
     encounter, fleet, hostile_callbacks, intermittent_delivery, manufacturing, shipping_cost, throughput,
 };
 
-/// Runs a scenario of contracts, gateways and things, and fails if anything is not as it must be
+/// Run an end-to-end scenario with contracts, gateways and devices, and fail if any check fails
 #[derive(Debug, Parser)]
 struct Args {
     #[command(subcommand)]
@@ -14,55 +14,55 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Scenario {
-    /// Four validators with gateways ask a service: all honest, one lies, two lie
+    /// Query a web service through four gateways, of which zero, one and two report a wrong price
     Shipping,
-    /// An ordinary sensor on a broker, and an alarm in a contract (mosquitto)
+    /// Raise a contract's alarm from a sensor that does not sign its messages (needs Mosquitto)
     Cellar,
-    /// A confirmation while link, gateway, broker and node fail
+    /// Deliver a confirmation while the link, the gateway, the broker and the node fail
     Delivery {
-        /// How it travels: with mosquitto, or with RabbitMQ
+        /// Protocols to test: mqtt needs Mosquitto, amqp needs RabbitMQ
         #[arg(long, value_enum, value_delimiter = ',', default_value = "mqtt,amqp")]
-        protocols: Vec<Protocol>,
+        protocols: Vec<BrokerProtocol>,
     },
-    /// Two devices that sign each other's nonces (mosquitto)
+    /// Prove that two devices met by having them sign each other's nonces (needs Mosquitto)
     Encounter,
-    /// An escrow that pays when two things are near each other (mosquitto)
+    /// Release an escrow when two things are close to each other (needs Mosquitto)
     Tracking,
-    /// Three machines that speak HTTP, CoAP (libcoap) and AMQP (RabbitMQ): one temperature, one command
+    /// Monitor and stop machines over HTTP, CoAP and AMQP (needs libcoap and RabbitMQ)
     Manufacturing,
-    /// Files in an object store (nginx), whose identifiers a contract keeps
+    /// Store files in an object store and fetch them by content identifier (needs nginx)
     Archive,
-    /// Commands while gateways are killed at random
+    /// Check that each command is executed once while gateways are killed at random
     Commands(CommandOptions),
-    /// Callbacks that mean harm: revert, burn all gas, call every precompile, self-destruct, return a megabyte
+    /// Run malicious callbacks that revert, burn all gas, call every precompile, self-destruct or return a megabyte
     Hostile,
-    /// Ten thousand devices at one broker (mosquitto): messages a second, and what each process takes
+    /// Measure throughput and resource use with 10,000 devices on one broker (needs Mosquitto)
     Fleet(FleetOptions),
-    /// Messages from MQTT to the chain (mosquitto), and requests to their callbacks
+    /// Measure message throughput from MQTT to the chain, and from requests to callbacks (needs Mosquitto)
     Throughput(ThroughputOptions),
 }
 
 #[tokio::main]
 async fn main() -> eyre::Result<()> {
-    let folder = tempfile::Builder::new().prefix("pervade-gateway-").tempdir()?;
-    let folder = folder.path();
+    let dir = tempfile::Builder::new().prefix("pervade-gateway-").tempdir()?;
+    let dir = dir.path();
     match Args::parse().scenario {
-        Scenario::Cellar => println!("{}", cellar(folder).await?),
-        Scenario::Shipping => println!("{}", shipping_cost(folder).await?),
+        Scenario::Cellar => println!("{}", cellar(dir).await?),
+        Scenario::Shipping => println!("{}", shipping_cost(dir).await?),
         Scenario::Delivery { protocols } => {
             for protocol in protocols {
-                let own = folder.join(protocol.scheme());
-                println!("{}", intermittent_delivery(&own, protocol).await?);
+                let subdir = dir.join(protocol.scheme());
+                println!("{}", intermittent_delivery(&subdir, protocol).await?);
             }
         }
-        Scenario::Encounter => println!("{}", encounter(folder).await?),
-        Scenario::Tracking => println!("{}", asset_tracking(folder).await?),
-        Scenario::Manufacturing => println!("{}", manufacturing(folder).await?),
-        Scenario::Archive => println!("{}", archive(folder).await?),
-        Scenario::Commands(options) => println!("{}", command_once(folder, options).await?),
-        Scenario::Hostile => println!("{}", hostile_callbacks(folder).await?),
-        Scenario::Fleet(options) => println!("{}", fleet(folder, options).await?),
-        Scenario::Throughput(options) => println!("{}", throughput(folder, options).await?),
+        Scenario::Encounter => println!("{}", encounter(dir).await?),
+        Scenario::Tracking => println!("{}", asset_tracking(dir).await?),
+        Scenario::Manufacturing => println!("{}", manufacturing(dir).await?),
+        Scenario::Archive => println!("{}", archive(dir).await?),
+        Scenario::Commands(options) => println!("{}", command_once(dir, options).await?),
+        Scenario::Hostile => println!("{}", hostile_callbacks(dir).await?),
+        Scenario::Fleet(options) => println!("{}", fleet(dir, options).await?),
+        Scenario::Throughput(options) => println!("{}", throughput(dir, options).await?),
     }
     Ok(())
 }

@@ -1,30 +1,30 @@
-//! Runs others' tests of signatures, tokens, content and what devices say: `iot-tests DIR`.
+//! Runs third-party test suites for signatures, tokens, content addressing and payload formats: `iot-tests DIR`.
 use clap::Parser;
 use pervade_tests::iot;
 use std::{path::PathBuf, process::ExitCode};
 
-/// Runs every test below the given files and folders, prints each failure with its cause and the totals by suite.
+/// Run the tests in the given files and directories, and print each failure and the totals per suite
 ///
-/// A file belongs to the suite after which the nearest folder above it is named.
+/// A file's suite is determined by the nearest parent directory that is named after a suite.
 #[derive(Parser)]
 struct Arguments {
-    /// Files or folders.
+    /// Files or directories that contain tests
     #[arg(required = true)]
     paths: Vec<PathBuf>,
-    /// Run only files whose path contains this text.
+    /// Run only files whose path contains this string
     #[arg(long)]
     filter: Option<String>,
-    /// Take all files for tests of this suite.
+    /// Treat all files as tests of this suite
     #[arg(long)]
     suite: Option<iot::Suite>,
-    /// Print the name of each test that passes, too.
+    /// Also print the tests that pass
     #[arg(long)]
     verbose: bool,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let options = iot::Options { filter: arguments.filter, suite: arguments.suite, verbose: arguments.verbose };
+    let options = iot::IotOptions { filter: arguments.filter, suite: arguments.suite, verbose: arguments.verbose };
     match iot::run(&arguments.paths, &options) {
         Ok(report) => {
             println!("{report}");

@@ -2,7 +2,7 @@
 use clap::Parser;
 use pervade_tests::load::{LoadOptions, print_reports, run};
 
-/// Puts a node under load over JSON-RPC and verifies every receipt and balance
+/// Put a node under load over JSON-RPC and verify every receipt and balance
 #[derive(Parser)]
 struct Arguments {
     #[command(flatten)]

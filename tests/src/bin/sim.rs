@@ -1,4 +1,4 @@
-//! Simulates clusters: see `docs/simulator.md`.
+//! Runs the deterministic consensus simulator. See `docs/development/simulator.md`.
 use clap::Parser;
 use pervade_tests::sim::{self, Mutant, Trace};
 use std::{process::ExitCode, time::Duration};
@@ -6,29 +6,29 @@ use std::{process::ExitCode, time::Duration};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Simulates clusters, one for each seed, with everything that can go wrong.
+/// Simulate one cluster per seed, with injected faults
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Run this seed alone, and print what happens.
+    /// Run only this seed and print its trace
     #[arg(long)]
     seed: Option<u64>,
-    /// Number of seeds.
+    /// Number of seeds to run
     #[arg(long, default_value_t = 20_000)]
     seeds: u64,
-    /// First of them.
+    /// First seed to run
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Stop after this many seconds.
+    /// Stop after this many seconds
     #[arg(long)]
     seconds: Option<u64>,
-    /// Break the cluster on purpose, to see that it is caught: no-sync, signatures-unchecked or f-plus-one.
+    /// Inject a bug to check that it is detected: no-sync, signatures-unchecked or f-plus-one
     #[arg(long, value_parser = mutant)]
     mutant: Option<Mutant>,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let good = match arguments.seed {
+    let passed = match arguments.seed {
         Some(seed) => {
             let outcome = sim::run(seed, arguments.mutant, Trace::printing());
             if let Some(failure) = &outcome.failure {
@@ -51,10 +51,10 @@ fn main() -> ExitCode {
             report.is_good()
         }
     };
-    if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn mutant(name: &str) -> Result<Mutant, String> {
     let names = Mutant::ALL.map(Mutant::name).join(", ");
-    Mutant::ALL.into_iter().find(|mutant| mutant.name() == name).ok_or_else(|| format!("the broken builds are {names}"))
+    Mutant::ALL.into_iter().find(|mutant| mutant.name() == name).ok_or_else(|| format!("expected one of: {names}"))
 }

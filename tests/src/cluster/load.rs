@@ -1,4 +1,4 @@
-//! Transfers at a pace, to one node, with the time until their receipt is on another.
+//! Sends transfers at a fixed rate and measures the time until each one is in a block on an observed node.
 use crate::harness::{DEV_CHAIN_ID, Fees, Rpc, dev_accounts, sign_transfer};
 use alloy_primitives::{Address, B256, U256};
 use alloy_signer_local::PrivateKeySigner;
@@ -10,67 +10,67 @@ use std::{
 };
 use tokio::{sync::Mutex, time::interval};
 
-/// Gets all transfers.
+/// The recipient of all transfers.
 const RECEIVER: Address = Address::repeat_byte(9);
-/// Time between two looks for new blocks on the watching node.
-const WATCH: Duration = Duration::from_millis(5);
+/// The interval at which the observed node is polled for new blocks.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Transfers at a pace. They stop when it is dropped.
+/// A running load generator. Dropping it stops the transfers.
 #[derive(Debug)]
 pub struct Load {
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
-    /// Acknowledged and not seen in a block: hash and moment before the request.
+struct LoadState {
+    /// The submission time of each transaction that has not been seen in a block yet.
     waiting: Mutex<BTreeMap<B256, Instant>>,
     done: Mutex<Vec<Duration>>,
     acknowledged: Mutex<Vec<B256>>,
-    refused: Mutex<u64>,
+    rejected: Mutex<u64>,
 }
 
-/// Times from the request to the receipt on another node.
+/// The distribution of the time from submission to the receipt on the observed node.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Latencies {
-    /// Half were quicker.
+    /// The median.
     pub p50: Duration,
-    /// Ninety-nine of a hundred were quicker.
+    /// The 99th percentile.
     pub p99: Duration,
-    /// The slowest.
+    /// The maximum.
     pub max: Duration,
 }
 
-/// What a load did.
+/// The results of a load run.
 #[derive(Debug, Clone, Default)]
 pub struct LoadReport {
-    /// Hashes that a node answered with.
+    /// The hashes of the transactions that a node acknowledged.
     pub acknowledged: Vec<B256>,
-    /// Requests without an answer, or refused.
-    pub refused: u64,
-    /// Of those whose receipt was seen.
+    /// The number of requests that failed or were rejected.
+    pub rejected: u64,
+    /// The latencies of the transactions that were seen in a block.
     pub latencies: Latencies,
-    /// How many receipts were seen.
+    /// The number of transactions that were seen in a block.
     pub seen: usize,
 }
 
 impl Load {
-    /// Sends transfers of ten accounts to the nodes at `to`, in turns, `per_second` in all; watches the node at `from`.
-    /// A node that does not answer is left out for that transfer.
+    /// Sends a total of `per_second` transfers from ten accounts, round-robin to the URLs in `to`, and observes the
+    /// node at `from`. A transfer that fails is retried on the next node.
     pub fn start(to: Vec<String>, from: String, per_second: u32) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(LoadState::default());
         let sending = tokio::spawn(send(shared.clone(), to, per_second));
         let watching = tokio::spawn(watch(shared.clone(), from));
         Self { shared, tasks: vec![sending, watching] }
     }
 
-    /// Ends sending, waits for what is under way, at most `wait`, and tells what happened.
+    /// Stops sending, waits up to `wait` for the transactions in flight, and returns the results.
     pub async fn finish(mut self, wait: Duration) -> LoadReport {
         self.tasks[0].abort();
-        let begun = Instant::now();
-        while begun.elapsed() < wait && !self.shared.waiting.lock().await.is_empty() {
-            tokio::time::sleep(WATCH).await;
+        let started_at = Instant::now();
+        while started_at.elapsed() < wait && !self.shared.waiting.lock().await.is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         for task in self.tasks.drain(..) {
             task.abort();
@@ -79,8 +79,12 @@ impl Load {
         times.sort();
         LoadReport {
             acknowledged: self.shared.acknowledged.lock().await.clone(),
-            refused: *self.shared.refused.lock().await,
-            latencies: Latencies { p50: at(&times, 50), p99: at(&times, 99), max: at(&times, 100) },
+            rejected: *self.shared.rejected.lock().await,
+            latencies: Latencies {
+                p50: percentile(&times, 50),
+                p99: percentile(&times, 99),
+                max: percentile(&times, 100),
+            },
             seen: times.len(),
         }
     }
@@ -94,16 +98,16 @@ impl Drop for Load {
     }
 }
 
-fn at(sorted: &[Duration], percent: usize) -> Duration {
+fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     let index = (sorted.len() * percent / 100).min(sorted.len().saturating_sub(1));
     sorted.get(index).copied().unwrap_or_default()
 }
 
-async fn send(shared: Arc<Shared>, to: Vec<String>, per_second: u32) {
+async fn send(shared: Arc<LoadState>, to: Vec<String>, per_second: u32) {
     let nodes: Vec<Rpc> = to.into_iter().map(Rpc::new).collect();
     let nodes = Arc::new(nodes);
     let accounts: Vec<PrivateKeySigner> = dev_accounts();
-    // One sender of an account at a time: nonces go up only with an answer.
+    // Each account has one task, which increments the nonce only after a response.
     let per_account = per_second.max(accounts.len() as u32) / accounts.len() as u32;
     let mut senders = tokio::task::JoinSet::new();
     for (index, account) in accounts.into_iter().enumerate() {
@@ -123,7 +127,7 @@ async fn send(shared: Arc<Shared>, to: Vec<String>, per_second: u32) {
                         shared.acknowledged.lock().await.push(hash);
                         nonce += 1;
                     }
-                    // The others have it from a node that died before it answered.
+                    // A node broadcast the transaction but crashed before it responded.
                     Err(error)
                         if ["already known", "nonce too low"].iter().any(|text| error.to_string().contains(text)) =>
                     {
@@ -131,7 +135,7 @@ async fn send(shared: Arc<Shared>, to: Vec<String>, per_second: u32) {
                     }
                     Err(_) => {
                         shared.waiting.lock().await.remove(&hash);
-                        *shared.refused.lock().await += 1;
+                        *shared.rejected.lock().await += 1;
                     }
                 }
             }
@@ -140,14 +144,14 @@ async fn send(shared: Arc<Shared>, to: Vec<String>, per_second: u32) {
     while senders.join_next().await.is_some() {}
 }
 
-/// Looks at each new block of a node for what is waited for.
-async fn watch(shared: Arc<Shared>, from: String) {
+/// Polls a node for new blocks and records the latency of each pending transaction that they include.
+async fn watch(shared: Arc<LoadState>, from: String) {
     let node = Rpc::new(from);
     let mut next = match super::network::height(&node).await {
         Ok(height) => height + 1,
         Err(_) => 1,
     };
-    let mut tick = interval(WATCH);
+    let mut tick = interval(POLL_INTERVAL);
     loop {
         tick.tick().await;
         let Ok(block) = super::network::block(&node, next).await else { continue };
@@ -155,10 +159,10 @@ async fn watch(shared: Arc<Shared>, from: String) {
         let mut waiting = shared.waiting.lock().await;
         let mut done = shared.done.lock().await;
         for hash in block["transactions"].as_array().into_iter().flatten() {
-            if let Some(asked) =
+            if let Some(sent_at) =
                 hash.as_str().and_then(|hash| hash.parse::<B256>().ok()).and_then(|hash| waiting.remove(&hash))
             {
-                done.push(seen.saturating_duration_since(asked));
+                done.push(seen.saturating_duration_since(sent_at));
             }
         }
         next += 1;

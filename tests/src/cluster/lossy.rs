@@ -1,8 +1,8 @@
-//! Devices that trust nobody, behind links that lose half of all packets. Each asks one node for a value of the Contract
-//! Database, before and after the validators have changed.
+//! Runs light clients over links with 50% packet loss. Each device verifies a Contract Database value from one node,
+//! before and after a change of the validator set.
 use super::{LocalCluster, Namespaces, members::fund};
 use crate::{
-    gateway::Client,
+    gateway::AccountClient,
     harness::{Change, dev_account, pervade_binary, run_command},
 };
 use alloy_primitives::{B256, Bytes, U256, keccak256};
@@ -17,29 +17,29 @@ use std::{
 };
 
 alloy_sol_types::sol! {
-    /// What the scenario calls of the Contract Database.
+    /// The Contract Database functions that this scenario calls.
     contract IDatabase {
         function open(bytes32 salt) external returns (bytes32 database);
         function put(bytes32 database, bytes32 table, bytes32 key, bytes calldata value) external;
     }
 }
 
-/// Longest wait for the network.
+/// The timeout of each wait for the network.
 const WAIT: Duration = Duration::from_secs(60);
-/// The namespace of the devices.
+/// The index of the devices' network namespace.
 const DEVICES: usize = 4;
 
-/// How long devices waited for a proved value.
+/// The results of the `lossy` scenario.
 #[derive(Debug, Clone)]
 pub struct LossyReport {
-    /// What the validators had done, and the times of all devices, shortest first.
-    pub asked: Vec<(&'static str, Vec<Duration>)>,
+    /// For each phase, the change of the validator set and the devices' verification times in ascending order.
+    pub phases: Vec<(&'static str, Vec<Duration>)>,
 }
 
-/// Has so many devices ask at a time, twice.
+/// Runs `devices` concurrent verifications before and after a validator is removed.
 ///
 /// # Errors
-/// One of them has no value, or another one.
+/// Returns an error if a device fails to get the value, or gets a different one.
 pub async fn lossy(dir: &Path, devices: usize) -> eyre::Result<LossyReport> {
     let namespaces = Namespaces::create(DEVICES + 1)?;
     let mut cluster = LocalCluster::create_in(dir, &namespaces, 200)?;
@@ -48,7 +48,7 @@ pub async fn lossy(dir: &Path, devices: usize) -> eyre::Result<LossyReport> {
     let signers = (0..4).map(|index| cluster.signer(index)).collect::<eyre::Result<Vec<_>>>()?;
     fund(node, &signers.iter().map(|signer| signer.address()).collect::<Vec<_>>()).await?;
 
-    let mut owner = Client::new(node.rpc.url(), dev_account(1)).await?;
+    let mut owner = AccountClient::new(node.rpc.url(), dev_account(1)).await?;
     let database = keccak256((owner.address(), B256::ZERO).abi_encode());
     owner.call(CONTRACT_DATABASE_ADDRESS, &IDatabase::openCall { salt: B256::ZERO }, U256::ZERO).await?;
     let value = Bytes::from(vec![7; 100]);
@@ -61,36 +61,36 @@ pub async fn lossy(dir: &Path, devices: usize) -> eyre::Result<LossyReport> {
     ensure!(made.status.success(), "{}", made.stderr);
     let device = device.to_string_lossy();
     let row = [database, B256::ZERO, B256::ZERO].map(|word| word.to_string());
-    let question =
+    let arguments =
         [&["device", "verify", "row", "--rpc", node.rpc.url(), &device], &row.each_ref().map(String::as_str)[..]];
-    let question = question.concat();
-    let ask = || ask(&namespaces.name(DEVICES), &question, &value, devices);
+    let arguments = arguments.concat();
+    let verify_all = || verify_all(&namespaces.name(DEVICES), &arguments, &value, devices);
 
     namespaces.lose_half(DEVICES)?;
-    let mut asked = vec![("none: the set of the genesis file", ask()?)];
+    let mut phases = vec![("none (genesis set)", verify_all()?)];
     let voters: Vec<_> = signers.iter().take(3).collect();
     let enacted = Change::power(&signers[3], 0).pass(&node.rpc, &voters, WAIT).await?;
-    // Three decide from there on.
+    // Wait for blocks that the three remaining validators decide.
     node.wait_for_height(enacted + 3, WAIT).await?;
-    asked.push(("one has gone by vote", ask()?));
-    Ok(LossyReport { asked })
+    phases.push(("one validator removed by vote", verify_all()?));
+    Ok(LossyReport { phases })
 }
 
-/// Has so many devices in a namespace ask at a time, and checks their answers.
-fn ask(namespace: &str, question: &[&str], value: &Bytes, devices: usize) -> eyre::Result<Vec<Duration>> {
+/// Runs `devices` concurrent verifications in a namespace and checks their output. Returns the sorted durations.
+fn verify_all(namespace: &str, arguments: &[&str], value: &Bytes, devices: usize) -> eyre::Result<Vec<Duration>> {
     let pervade = pervade_binary()?;
-    let one = || -> eyre::Result<Duration> {
-        let begun = Instant::now();
+    let verify_one = || -> eyre::Result<Duration> {
+        let started_at = Instant::now();
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", namespace]).arg(&pervade).args(question);
-        let answer = command.output().wrap_err("ip cannot be run")?;
-        let said = String::from_utf8_lossy(&answer.stdout);
-        ensure!(said.contains(&value.to_string()), "{said}{}", String::from_utf8_lossy(&answer.stderr));
-        Ok(begun.elapsed())
+        command.args(["netns", "exec", namespace]).arg(&pervade).args(arguments);
+        let output = command.output().wrap_err("failed to run `ip`")?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        ensure!(stdout.contains(&value.to_string()), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
+        Ok(started_at.elapsed())
     };
     let mut times = std::thread::scope(|scope| {
-        let running: Vec<_> = (0..devices).map(|_| scope.spawn(one)).collect();
-        let ended = running.into_iter().map(|asking| asking.join().unwrap_or_else(|_| bail!("a thread panicked")));
+        let running: Vec<_> = (0..devices).map(|_| scope.spawn(verify_one)).collect();
+        let ended = running.into_iter().map(|handle| handle.join().unwrap_or_else(|_| bail!("a thread panicked")));
         ended.collect::<eyre::Result<Vec<_>>>()
     })?;
     times.sort();
@@ -99,9 +99,9 @@ fn ask(namespace: &str, question: &[&str], value: &Bytes, devices: usize) -> eyr
 
 impl fmt::Display for LossyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| change of the validators | devices | median | slowest |")?;
+        writeln!(f, "| validator set change | devices | median | slowest |")?;
         write!(f, "|---|---|---|---|")?;
-        for (change, times) in &self.asked {
+        for (change, times) in &self.phases {
             let [median, slowest] =
                 [times.get(times.len() / 2), times.last()].map(|time| time.copied().unwrap_or_default().as_secs_f32());
             write!(f, "\n| {change} | {} | {median:.1} s | {slowest:.1} s |", times.len())?;

@@ -1,4 +1,4 @@
-//! Nodes that come and validators that go, under load.
+//! Adds nodes and changes the validator set under load.
 use super::{
     Load, LocalCluster,
     network::{block, height},
@@ -14,15 +14,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Blocks that the cluster decides between two steps.
-const BETWEEN: u64 = 5;
-/// What an account that votes gets, wei.
-const GIFT: u128 = 10_000_000_000_000_000_000;
+/// The number of blocks between steps.
+const STEP_BLOCKS: u64 = 5;
+/// The funds that each voting account receives, in wei.
+const VOTER_FUNDS: u128 = 10_000_000_000_000_000_000;
 
 /// Adds a follower, adds a validator and removes another by vote, and kills a third, all under load.
 ///
 /// # Errors
-/// A fork, different states, a set that is not as voted, or a node that does not get in step.
+/// Returns an error if the chain forks, the states differ, the validator set does not match the votes, or a node fails
+/// to sync.
 pub async fn members(dir: &Path, per_second: u32) -> eyre::Result<StepsReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     cluster.start_all().await?;
@@ -37,62 +38,69 @@ pub async fn members(dir: &Path, per_second: u32) -> eyre::Result<StepsReport> {
     let from = height(&cluster.node(0).rpc).await?;
     let urls = (0..4).map(|index| cluster.node(index).rpc.url().to_owned()).collect();
     let load = Load::start(urls, cluster.node(0).rpc.url().to_owned(), per_second);
-    go_on(&cluster).await?;
+    advance(&cluster).await?;
 
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let follower = cluster.follower("follower").await?;
-    in_step(&cluster, &follower).await?;
-    report.add("a follower is added: from its start to the head", begun);
-    go_on(&cluster).await?;
+    wait_for_sync(&cluster, &follower).await?;
+    report.add("new follower: start to synced", started_at);
+    advance(&cluster).await?;
 
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.start(&[added]).await?;
-    in_step(&cluster, cluster.node(added)).await?;
-    report.add("the new validator's node: from its start to the head", begun);
-    let begun = Instant::now();
+    wait_for_sync(&cluster, cluster.node(added)).await?;
+    report.add("new validator: start to synced", started_at);
+    let started_at = Instant::now();
     let enacted = Change::power(&newcomer, 1).pass(&cluster.node(0).rpc, &first[..3], WAIT).await?;
-    report.add("three votes: from the first to the block that enacts", begun);
-    let begun = Instant::now();
-    set_is(&cluster, enacted, &[&first[..], &[&newcomer]].concat()).await?;
-    proposes(cluster.node(added), newcomer.address(), enacted + 2).await?;
-    report.add("from there to the new validator's first block", begun);
-    go_on(&cluster).await?;
+    report.add("add a validator: first of three votes to enactment", started_at);
+    let started_at = Instant::now();
+    check_validator_set(&cluster, enacted, &[&first[..], &[&newcomer]].concat()).await?;
+    wait_for_proposal(cluster.node(added), newcomer.address(), enacted + 2).await?;
+    report.add("enactment to the new validator's first block", started_at);
+    advance(&cluster).await?;
 
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let voters = [first[0], first[2], first[3], &newcomer];
     let enacted = Change::power(first[1], 0).pass(&cluster.node(0).rpc, &voters, WAIT).await?;
-    report.add("four votes to remove another: from the first to the block that enacts", begun);
-    let begun = Instant::now();
-    set_is(&cluster, enacted, &voters).await?;
-    is_follower(cluster.node(1)).await?;
-    in_step(&cluster, cluster.node(1)).await?;
-    report.add("from there to its node following in step", begun);
-    go_on(&cluster).await?;
+    report.add("remove a validator: first of four votes to enactment", started_at);
+    let started_at = Instant::now();
+    check_validator_set(&cluster, enacted, &voters).await?;
+    wait_for_follower_role(cluster.node(1)).await?;
+    wait_for_sync(&cluster, cluster.node(1)).await?;
+    report.add("enactment to the removed validator being a synced follower", started_at);
+    advance(&cluster).await?;
 
-    // Three of the new four: they decide only if the newcomer's vote counts and the removed one's does not.
+    // The remaining three of four reach a quorum only if the new validator's vote counts and the removed one's does
+    // not.
     cluster.kill(0)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let wanted = height(&cluster.node(2).rpc).await? + 1;
     cluster.node(2).wait_for_height(wanted, WAIT).await?;
-    report.add("a validator is killed: to the others' next block", begun);
-    go_on_at(cluster.node(2)).await?;
-    let begun = Instant::now();
-    cluster.start_where_it_was(0).await?;
-    in_step(&cluster, cluster.node(0)).await?;
-    report.add("it is started again: to the head", begun);
-    go_on(&cluster).await?;
+    report.add("validator killed: time to the next block", started_at);
+    advance_at(cluster.node(2)).await?;
+    let started_at = Instant::now();
+    cluster.restart_in_place(0).await?;
+    wait_for_sync(&cluster, cluster.node(0)).await?;
+    report.add("validator restarted: start to synced", started_at);
+    advance(&cluster).await?;
 
     let running: Vec<_> = cluster.running().into_iter().map(|index| cluster.node(index)).chain([&follower]).collect();
     report.finish(load, from, &running).await?;
     Ok(report)
 }
 
-/// Gives accounts money.
+/// Funds the accounts from the first development account.
 pub(super) async fn fund(node: &RunningNode, accounts: &[Address]) -> eyre::Result<()> {
     let mut last = None;
     for (nonce, account) in accounts.iter().enumerate() {
-        let (hash, raw) =
-            sign_transfer(&dev_account(0), DEV_CHAIN_ID, nonce as u64, *account, U256::from(GIFT), Fees::default());
+        let (hash, raw) = sign_transfer(
+            &dev_account(0),
+            DEV_CHAIN_ID,
+            nonce as u64,
+            *account,
+            U256::from(VOTER_FUNDS),
+            Fees::default(),
+        );
         node.rpc.call("eth_sendRawTransaction", json!([raw])).await?;
         last = Some(hash);
     }
@@ -102,24 +110,24 @@ pub(super) async fn fund(node: &RunningNode, accounts: &[Address]) -> eyre::Resu
     Ok(())
 }
 
-/// The cluster decides some more blocks.
-async fn go_on(cluster: &LocalCluster) -> eyre::Result<()> {
-    go_on_at(cluster.node(0)).await
+/// Waits until the cluster has decided [`STEP_BLOCKS`] more blocks.
+async fn advance(cluster: &LocalCluster) -> eyre::Result<()> {
+    advance_at(cluster.node(0)).await
 }
 
-async fn go_on_at(node: &RunningNode) -> eyre::Result<()> {
-    let wanted = height(&node.rpc).await? + BETWEEN;
+async fn advance_at(node: &RunningNode) -> eyre::Result<()> {
+    let wanted = height(&node.rpc).await? + STEP_BLOCKS;
     node.wait_for_height(wanted, WAIT).await.map(drop)
 }
 
-/// A node has the head that the cluster has now.
-async fn in_step(cluster: &LocalCluster, node: &RunningNode) -> eyre::Result<()> {
+/// Waits until `node` has the cluster's current head.
+async fn wait_for_sync(cluster: &LocalCluster, node: &RunningNode) -> eyre::Result<()> {
     let wanted = height(&cluster.node(2).rpc).await?;
     node.wait_for_height(wanted, WAIT).await.map(drop)
 }
 
-/// Two blocks after `enacted`, every node says that these accounts decide.
-async fn set_is(cluster: &LocalCluster, enacted: u64, expected: &[&PrivateKeySigner]) -> eyre::Result<()> {
+/// Checks that every node reports the expected validator set two blocks after `enacted`.
+async fn check_validator_set(cluster: &LocalCluster, enacted: u64, expected: &[&PrivateKeySigner]) -> eyre::Result<()> {
     let mut expected: Vec<_> = expected.iter().map(|signer| signer.address()).collect();
     expected.sort();
     let number = enacted + 2;
@@ -130,7 +138,7 @@ async fn set_is(cluster: &LocalCluster, enacted: u64, expected: &[&PrivateKeySig
         let accounts = set["validators"].as_array().ok_or_else(|| eyre!("no validators: {set}"))?;
         let mut found = accounts.iter().map(account).collect::<eyre::Result<Vec<_>>>()?;
         found.sort();
-        ensure!(found == expected, "validator {index}: block {number} is decided by {found:?}, not {expected:?}");
+        ensure!(found == expected, "validator {index}: the set at block {number} is {found:?}, expected {expected:?}");
     }
     Ok(())
 }
@@ -139,11 +147,11 @@ fn account(validator: &Value) -> eyre::Result<Address> {
     Ok(validator["account"].as_str().ok_or_else(|| eyre!("no account: {validator}"))?.parse()?)
 }
 
-/// A block from a height on is one that `account` was paid for.
-async fn proposes(node: &RunningNode, account: Address, from: u64) -> eyre::Result<()> {
-    let begun = Instant::now();
+/// Waits for a block, at or after height `from`, whose beneficiary is `account`.
+async fn wait_for_proposal(node: &RunningNode, account: Address, from: u64) -> eyre::Result<()> {
+    let started_at = Instant::now();
     let mut number = from;
-    while begun.elapsed() < WAIT {
+    while started_at.elapsed() < WAIT {
         node.wait_for_height(number, WAIT).await?;
         let miner = block(&node.rpc, number).await?["miner"].as_str().map(str::parse::<Address>);
         if miner.is_some_and(|miner| miner == Ok(account)) {
@@ -154,15 +162,15 @@ async fn proposes(node: &RunningNode, account: Address, from: u64) -> eyre::Resu
     bail!("{account} proposed none of the blocks {from} to {number}")
 }
 
-/// The node says that it has no vote.
-async fn is_follower(node: &RunningNode) -> eyre::Result<()> {
-    let begun = Instant::now();
+/// Waits until the node reports that it is a follower.
+async fn wait_for_follower_role(node: &RunningNode) -> eyre::Result<()> {
+    let started_at = Instant::now();
     loop {
         let status = node.rpc.call("pervade_nodeStatus", json!([])).await?;
         if status["cluster"]["role"] == "follower" {
             return Ok(());
         }
-        ensure!(begun.elapsed() < WAIT, "the removed validator still votes: {status}");
+        ensure!(started_at.elapsed() < WAIT, "the removed validator did not become a follower: {status}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -1,21 +1,21 @@
-//! Whole networks of real processes on this machine, and what is done to them.
+//! Scenarios that run networks of real node processes on this machine.
 //!
 //! ```text
-//!   network   validators and followers: start, ask, kill
-//!   load      transfers at a pace, with the time to the receipt on another node
-//!   scenario  killing under load, a wiped validator, one of four dead: tables of what was seen
-//!   snapshot  new nodes that begin with a snapshot, next to those that execute all blocks
-//!   members   followers and validators that come and go by vote
-//!   upgrade   another version comes, one validator after the other, and goes again
-//!   partition the same in network namespaces, cut and joined
-//!   twins     two nodes with one key behind one signer
-//!   lossy     devices behind links that lose half of all packets
-//!   content   values that disks lost, fetched again, and not from one that forges
-//!   flips     one bit turned in every kind of file
-//!   hostile   peers that mean harm
-//!   abuse     clients that mean harm
-//!   progress  how far a scenario is
-//!   throughput how much it takes, next to a single node
+//!   network     starts, queries and kills validators and followers
+//!   load        sends transfers at a fixed rate and measures their latency
+//!   scenario    kills under load, wiped validators, and one of four validators down
+//!   snapshot    snapshot sync compared with full sync
+//!   members     new followers, and validator set changes by vote
+//!   upgrade     rolling upgrade and downgrade
+//!   partition   network partitions, using network namespaces
+//!   twins       two nodes with the same key and remote signer
+//!   lossy       light clients with 50% packet loss
+//!   content     repair of lost blobs while a peer serves forged ones
+//!   flips       single bit flips in every kind of file
+//!   hostile     attacks by peers
+//!   abuse       attacks by RPC clients
+//!   progress    progress output of long scenarios
+//!   throughput  throughput compared with a single node
 //! ```
 mod abuse;
 mod content;
@@ -37,7 +37,7 @@ mod upgrade;
 
 pub use abuse::{AbuseBounds, AbuseReport, AbuseRow, abuse};
 pub use content::{LostContentReport, lost_content};
-pub use flips::{FlipReport, Outcome, flips};
+pub use flips::{FlipOutcome, FlipReport, flips};
 pub use hostile::{AttackReport, HostileReport, hostile, sign_twice};
 pub use load::{Latencies, Load, LoadReport};
 pub use lossy::{LossyReport, lossy};

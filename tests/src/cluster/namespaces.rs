@@ -1,8 +1,9 @@
-//! Hosts of their own for nodes: network namespaces on one bridge, whose ways to each other can be cut. Needs root and `ip`.
+//! Network namespaces on a shared bridge, which simulate separate hosts whose links can be cut. Requires root and `ip`.
 use eyre::{Context, bail};
 use std::process::Command;
 
-/// Namespaces with addresses 10.77.0.1, 10.77.0.2, ... on a bridge that this machine is on too. Removed when dropped.
+/// Network namespaces with the addresses 10.77.0.1, 10.77.0.2, ... on a bridge that the host also joins. Dropping the
+/// value removes them.
 #[derive(Debug)]
 pub struct Namespaces {
     tag: String,
@@ -10,10 +11,10 @@ pub struct Namespaces {
 }
 
 impl Namespaces {
-    /// So many.
+    /// Creates `count` namespaces.
     ///
     /// # Errors
-    /// `ip` is missing, or may not do it.
+    /// Returns an error if `ip` is missing or lacks the required privileges.
     pub fn create(count: usize) -> eyre::Result<Self> {
         let namespaces = Self { tag: format!("pv{}", std::process::id() % 10_000), count };
         let bridge = namespaces.bridge();
@@ -36,31 +37,31 @@ impl Namespaces {
         format!("{}b", self.tag)
     }
 
-    /// Name of a namespace.
+    /// Returns the name of a namespace.
     pub fn name(&self, index: usize) -> String {
         format!("{}n{index}", self.tag)
     }
 
-    /// Cuts the way between two, in both directions: what they send to each other is lost.
+    /// Drops all traffic between two namespaces, in both directions.
     ///
     /// # Errors
-    /// It is cut already.
+    /// Returns an error if the link is already cut.
     pub fn cut(&self, one: usize, other: usize) -> eyre::Result<()> {
         self.route("add", one, other)
     }
 
-    /// Joins two again.
+    /// Restores the link between two namespaces.
     ///
     /// # Errors
-    /// They are not cut.
+    /// Returns an error if the link is not cut.
     pub fn join(&self, one: usize, other: usize) -> eyre::Result<()> {
         self.route("del", one, other)
     }
 
-    /// Loses half of all packets to and from one from now on. Needs `nft`.
+    /// Starts dropping half of all packets to and from a namespace. Requires `nft`.
     ///
     /// # Errors
-    /// `nft` is missing, or the kernel has no such rules.
+    /// Returns an error if `nft` is missing or the kernel does not support the rules.
     pub fn lose_half(&self, index: usize) -> eyre::Result<()> {
         let chain =
             |hook| format!("chain {hook} {{ type filter hook {hook} priority 0; numgen random mod 2 0 drop; }}\n");
@@ -68,9 +69,9 @@ impl Namespaces {
         ip(&["netns", "exec", &self.name(index), "nft", &rules])
     }
 
-    fn route(&self, what: &str, one: usize, other: usize) -> eyre::Result<()> {
+    fn route(&self, operation: &str, one: usize, other: usize) -> eyre::Result<()> {
         for (here, there) in [(one, other), (other, one)] {
-            ip(&["-n", &self.name(here), "route", what, "blackhole", &format!("{}/32", address(there))])?;
+            ip(&["-n", &self.name(here), "route", operation, "blackhole", &format!("{}/32", address(there))])?;
         }
         Ok(())
     }
@@ -78,7 +79,7 @@ impl Namespaces {
 
 impl Drop for Namespaces {
     fn drop(&mut self) {
-        // What is gone already is gone.
+        // Ignore errors, because some of these may not exist.
         for index in 0..self.count {
             let _ = ip(&["netns", "del", &self.name(index)]);
         }
@@ -86,13 +87,13 @@ impl Drop for Namespaces {
     }
 }
 
-/// Address of the host in a namespace.
+/// Returns the IP address of the host in a namespace.
 pub fn address(index: usize) -> String {
     format!("10.77.0.{}", index + 1)
 }
 
 fn ip(arguments: &[&str]) -> eyre::Result<()> {
-    let output = Command::new("ip").args(arguments).output().wrap_err("ip (iproute2) cannot be run")?;
+    let output = Command::new("ip").args(arguments).output().wrap_err("failed to run `ip` (iproute2)")?;
     if !output.status.success() {
         bail!("ip {}: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr).trim());
     }

@@ -1,14 +1,12 @@
-//! A network of validators, each a process.
+//! A local network in which each validator is a separate process.
 use super::namespaces::address;
 use crate::harness::{NodeOptions, Rpc, RunningNode, free_port_range, parse_quantity, write_secret};
 use alloy_primitives::B256;
 use alloy_signer_local::PrivateKeySigner;
 use eyre::{Context, bail, eyre};
 use pervade_chainspec::ChainSpec;
-use pervade_node::{
-    keys::{read_keystore, write_keystore},
-    testnet::{CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, PASSWORD_FILE, Testnet, TestnetPlan},
-};
+use pervade_cli::testnet::{CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, PASSWORD_FILE, Testnet, TestnetPlan};
+use pervade_node::keys::{read_keystore, write_keystore};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
@@ -17,12 +15,12 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Time between two questions while waiting.
+/// The polling interval while waiting.
 const POLL: Duration = Duration::from_millis(10);
-/// Of the keystores of validators that come later.
-const PASSWORD: &str = "a later validator's";
+/// The keystore password of validators that are added later.
+const PASSWORD: &str = "added validator password";
 
-/// Validators of one network on this machine. Killed when dropped.
+/// The validators of one network on this machine. Dropping the cluster kills them.
 #[derive(Debug)]
 pub struct LocalCluster {
     dir: PathBuf,
@@ -30,19 +28,19 @@ pub struct LocalCluster {
     peers: Vec<String>,
     nodes: Vec<Option<RunningNode>>,
     ports: Vec<Option<[u16; 2]>>,
-    /// Further arguments that each was started with.
+    /// The extra arguments with which each validator was last started.
     arguments: Vec<Vec<String>>,
-    /// What runs the validators; none: the binary under test.
+    /// The binary that runs the validators, or `None` for the binary under test.
     binary: Option<PathBuf>,
-    /// Of each validator; empty: all in this machine's own.
+    /// The network namespace of each validator. Empty if they all run in the host's namespace.
     pub(super) namespaces: Vec<String>,
 }
 
 impl LocalCluster {
-    /// Makes a network in a folder; nothing runs yet.
+    /// Creates the files of a network in `dir`, without starting any node.
     ///
     /// # Errors
-    /// A file cannot be written, or there are no free ports.
+    /// Returns an error if a file cannot be written or no ports are free.
     pub fn create(dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
         Self::create_on(dir, validators, block_period_ms, Vec::new(), free_port_range(validators)?)
     }
@@ -60,11 +58,11 @@ impl LocalCluster {
         Self::open(dir, &plan)
     }
 
-    /// [`Self::create`] by the binary of another version, which then runs the validators: it may not read the settings and
-    /// genesis files of this one. With none, by this version.
+    /// Like [`Self::create`], but uses `binary` to create the files and run the validators, because another version may
+    /// be unable to read this version's settings and genesis files. `None` selects the binary under test.
     ///
     /// # Errors
-    /// Its `testnet init` fails.
+    /// Returns an error if `testnet init` fails.
     pub fn create_by(binary: Option<&Path>, dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
         let Some(binary) = binary else { return Self::create(dir, validators, block_period_ms) };
         let binary = binary.canonicalize().wrap_err_with(|| binary.display().to_string())?;
@@ -93,7 +91,7 @@ impl LocalCluster {
                 let key = std::fs::read_to_string(&file).wrap_err_with(|| file.display().to_string())?;
                 let peer =
                     key.lines().find_map(|line| line.strip_prefix("peer:")).ok_or_else(|| eyre!("no peer id"))?;
-                Ok(plan.listening(index).multiaddress(peer))
+                Ok(plan.endpoints(index).multiaddress(peer))
             })
             .collect::<eyre::Result<_>>()?;
         let nodes = (0..validators).map(|_| None).collect();
@@ -109,80 +107,81 @@ impl LocalCluster {
         })
     }
 
-    /// The genesis file.
+    /// Returns the path of the genesis file.
     pub fn genesis(&self) -> &Path {
         &self.genesis
     }
 
-    /// Number of validators, running or not.
+    /// Returns the number of validators, including those that are not running.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Never: a network has a validator.
+    /// Returns whether the cluster has no validators, which is never the case.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// The chain.
+    /// Reads the chain specification.
     ///
     /// # Errors
-    /// Its genesis file cannot be read.
+    /// Returns an error if the genesis file cannot be read.
     pub fn spec(&self) -> eyre::Result<ChainSpec> {
         Ok(ChainSpec::read(&self.genesis)?)
     }
 
-    /// Addresses of the first validators in the network between nodes.
+    /// Returns the P2P addresses of the genesis validators.
     pub fn peers(&self) -> &[String] {
         &self.peers
     }
 
-    /// Folder of a validator: keys, settings, and the data directory.
-    pub fn folder(&self, index: usize) -> PathBuf {
+    /// Returns the directory that holds a validator's keys, settings and data directory.
+    pub fn node_dir(&self, index: usize) -> PathBuf {
         self.dir.join(format!("node{index}"))
     }
 
-    /// Data directory of a validator.
+    /// Returns a validator's data directory.
     pub fn datadir(&self, index: usize) -> PathBuf {
-        self.folder(index).join("data")
+        self.node_dir(index).join("data")
     }
 
-    /// Key of a validator, which is its account's too.
+    /// Returns a validator's consensus key, which is also its account key.
     ///
     /// # Errors
-    /// Its keystore cannot be read.
+    /// Returns an error if the keystore cannot be read.
     pub fn signer(&self, index: usize) -> eyre::Result<PrivateKeySigner> {
-        let folder = self.folder(index);
-        let password = std::fs::read_to_string(folder.join(PASSWORD_FILE))?;
-        Ok(read_keystore(&folder.join(KEYSTORE_FILE), password.trim_end())?)
+        let node_dir = self.node_dir(index);
+        let password = std::fs::read_to_string(node_dir.join(PASSWORD_FILE))?;
+        Ok(read_keystore(&node_dir.join(KEYSTORE_FILE), password.trim_end())?)
     }
 
-    /// Makes the folder of a node with a validator's key that is in no set yet. Returns its index; it does not run.
+    /// Creates the directory of a node with a new validator key that is not in the set yet. Returns its index, without
+    /// starting it.
     ///
     /// # Errors
-    /// A file cannot be written.
+    /// Returns an error if a file cannot be written.
     pub fn prepare_validator(&mut self) -> eyre::Result<usize> {
         let index = self.nodes.len();
-        let folder = self.folder(index);
-        std::fs::create_dir_all(&folder)?;
-        write_keystore(&folder.join(KEYSTORE_FILE), &PrivateKeySigner::random(), PASSWORD)?;
-        write_secret(&folder.join(PASSWORD_FILE), PASSWORD)?;
-        std::fs::copy(&self.genesis, folder.join(GENESIS_FILE))?;
+        let node_dir = self.node_dir(index);
+        std::fs::create_dir_all(&node_dir)?;
+        write_keystore(&node_dir.join(KEYSTORE_FILE), &PrivateKeySigner::random(), PASSWORD)?;
+        write_secret(&node_dir.join(PASSWORD_FILE), PASSWORD)?;
+        std::fs::copy(&self.genesis, node_dir.join(GENESIS_FILE))?;
         let settings = format!(
             "chain = {GENESIS_FILE:?}\npassword = {PASSWORD_FILE:?}\naddr = \"127.0.0.1\"\nport = 0\n\
              trusted-peers = {:?}\n\n[validator]\nkey = {KEYSTORE_FILE:?}\n",
             self.peers
         );
-        std::fs::write(folder.join(CONFIG_FILE), settings)?;
+        std::fs::write(node_dir.join(CONFIG_FILE), settings)?;
         self.nodes.push(None);
         self.ports.push(None);
         self.arguments.push(Vec::new());
         Ok(index)
     }
 
-    /// How a validator is started.
+    /// Returns the options with which a validator is started.
     pub fn options(&self, index: usize) -> NodeOptions {
-        let options = NodeOptions::of_folder(&self.datadir(index), &self.folder(index))
+        let options = NodeOptions::in_working_dir(&self.datadir(index), &self.node_dir(index))
             .arg("--config")
             .arg(CONFIG_FILE)
             .arg("--metrics")
@@ -197,42 +196,43 @@ impl LocalCluster {
         }
     }
 
-    /// The same, with the further arguments that it had last.
+    /// Returns [`Self::options`] plus the extra arguments of the validator's last start.
     fn all_options(&self, index: usize) -> NodeOptions {
         self.arguments[index].iter().fold(self.options(index), |options, argument| options.arg(argument))
     }
 
-    /// From now on validators are started with this binary, of another version; with none, with the one under test.
+    /// Sets the binary for future starts. `None` selects the binary under test.
     pub fn set_binary(&mut self, binary: Option<&Path>) {
         self.binary = binary.map(Path::to_owned);
     }
 
-    /// Starts these validators at the same time, and waits until all answer.
+    /// Starts these validators concurrently and waits until all of them serve RPC requests.
     ///
     /// # Errors
-    /// One ends, or does not answer in time.
+    /// Returns an error if a validator exits or does not become ready in time.
     pub async fn start(&mut self, indices: &[usize]) -> eyre::Result<()> {
         self.start_with(indices, &[]).await
     }
 
-    /// [`Self::start`] with further arguments.
+    /// Like [`Self::start`], but with extra command-line arguments.
     ///
     /// # Errors
-    /// As [`Self::start`].
+    /// See [`Self::start`].
     pub async fn start_with(&mut self, indices: &[usize], arguments: &[&str]) -> eyre::Result<()> {
         self.launch(indices, arguments, None).await
     }
 
-    /// Starts all with further arguments, the first one with HTTP and WebSocket on these ports.
+    /// Starts all validators with extra arguments. The first one serves HTTP and WebSocket on `ports`.
     ///
     /// # Errors
-    /// As [`Self::start`].
+    /// See [`Self::start`].
     pub async fn start_all_at(&mut self, ports: [u16; 2], arguments: &[&str]) -> eyre::Result<()> {
         let all: Vec<_> = (0..self.len()).collect();
         self.launch(&all, arguments, Some(ports)).await
     }
 
-    /// All at once: a validator that has signed nothing yet answers nobody before its peers have told it their heads.
+    /// Starts the validators concurrently, because one without a sign state does not serve requests until its peers
+    /// have reported their heads.
     async fn launch(
         &mut self,
         indices: &[usize],
@@ -261,53 +261,53 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Starts a killed validator as it was, on the ports that it had, so that those who sent to it go on.
+    /// Restarts a validator with its previous arguments and ports, so that existing clients can reconnect.
     ///
     /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_where_it_was(&mut self, index: usize) -> eyre::Result<()> {
+    /// See [`Self::start`].
+    pub async fn restart_in_place(&mut self, index: usize) -> eyre::Result<()> {
         let options = self.all_options(index);
         let ports = self.ports[index].ok_or_else(|| eyre!("validator {index} has not run yet"))?;
         self.nodes[index] = Some(RunningNode::start_at(&options, ports).await?);
         Ok(())
     }
 
-    /// Starts all.
+    /// Starts all validators.
     ///
     /// # Errors
-    /// As [`Self::start`].
+    /// See [`Self::start`].
     pub async fn start_all(&mut self) -> eyre::Result<()> {
         let all: Vec<_> = (0..self.len()).collect();
         self.start(&all).await
     }
 
-    /// `kill -9`.
+    /// Kills a validator with SIGKILL.
     ///
     /// # Errors
-    /// It does not run.
+    /// Returns an error if the validator is not running.
     pub fn kill(&mut self, index: usize) -> eyre::Result<()> {
-        self.nodes[index].take().ok_or_else(|| eyre!("validator {index} does not run"))?.kill()
+        self.nodes[index].take().ok_or_else(|| eyre!("validator {index} is not running"))?.kill()
     }
 
-    /// SIGTERM, and waits for an orderly end.
+    /// Sends SIGTERM to a validator and waits for a clean shutdown.
     ///
     /// # Errors
-    /// It does not run, or does not end as it should.
+    /// Returns an error if the validator is not running or does not exit successfully.
     pub async fn stop(&mut self, index: usize) -> eyre::Result<()> {
-        let node = self.nodes[index].take().ok_or_else(|| eyre!("validator {index} does not run"))?;
+        let node = self.nodes[index].take().ok_or_else(|| eyre!("validator {index} is not running"))?;
         let status = node.stop().await?;
-        if status.success() { Ok(()) } else { Err(eyre!("validator {index} ended with {status} on SIGTERM")) }
+        if status.success() { Ok(()) } else { Err(eyre!("validator {index} exited with {status} on SIGTERM")) }
     }
 
-    /// Starts a node without a key that knows all validators.
+    /// Starts a follower that has the genesis validators as trusted peers.
     ///
     /// # Errors
-    /// As [`Self::start`].
+    /// See [`Self::start`].
     pub async fn follower(&self, name: &str) -> eyre::Result<RunningNode> {
         RunningNode::start(&self.follower_options(name)).await
     }
 
-    /// How such a node is started.
+    /// Returns the options with which a follower is started.
     pub fn follower_options(&self, name: &str) -> NodeOptions {
         NodeOptions::chain(&self.dir.join(name), &self.genesis, None)
             .arg("--addr")
@@ -318,31 +318,31 @@ impl LocalCluster {
             .arg(self.peers.join(","))
     }
 
-    /// A running validator.
+    /// Returns a running validator.
     ///
     /// # Panics
-    /// It does not run.
+    /// Panics if the validator is not running.
     pub fn node(&self, index: usize) -> &RunningNode {
-        self.nodes[index].as_ref().unwrap_or_else(|| panic!("validator {index} does not run"))
+        self.nodes[index].as_ref().unwrap_or_else(|| panic!("validator {index} is not running"))
     }
 
-    /// The same, to look after its process.
+    /// Returns a mutable reference to a running validator.
     ///
     /// # Panics
-    /// As [`Self::node`].
+    /// Panics if the validator is not running.
     pub fn node_mut(&mut self, index: usize) -> &mut RunningNode {
-        self.nodes[index].as_mut().unwrap_or_else(|| panic!("validator {index} does not run"))
+        self.nodes[index].as_mut().unwrap_or_else(|| panic!("validator {index} is not running"))
     }
 
-    /// Validators that run.
+    /// Returns the indices of the running validators.
     pub fn running(&self) -> Vec<usize> {
         (0..self.len()).filter(|index| self.nodes[*index].is_some()).collect()
     }
 
-    /// Waits until a validator has the blocks that the others have now.
+    /// Waits until a validator has reached the current head of every other validator.
     ///
     /// # Errors
-    /// It takes too long, or one does not answer.
+    /// Returns an error on a timeout, or if a node does not respond.
     pub async fn catch_up(&self, index: usize, time_max: Duration) -> eyre::Result<()> {
         for other in self.running() {
             let wanted = height(&self.node(other).rpc).await?;
@@ -351,10 +351,10 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Blocks of all running validators at a height are one and the same.
+    /// Checks that all running validators have the same block and state root at `height`.
     ///
     /// # Errors
-    /// They are not, or one does not answer.
+    /// Returns an error if the blocks differ or a node does not respond.
     pub async fn assert_same_block(&self, height: u64) -> eyre::Result<()> {
         let mut expected = None;
         for index in self.running() {
@@ -363,7 +363,9 @@ impl LocalCluster {
             match &expected {
                 None => expected = Some(found),
                 Some(expected) if *expected == found => {}
-                Some(expected) => bail!("block {height}: {expected:?}, and on validator {index} {found:?}"),
+                Some(expected) => {
+                    bail!("block {height} differs on validator {index}: expected {expected:?}, got {found:?}")
+                }
             }
         }
         Ok(())
@@ -386,36 +388,36 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
     }
 }
 
-/// Number of a node's head.
+/// Returns the number of a node's head block.
 ///
 /// # Errors
-/// It does not answer.
+/// Returns an error if the node does not respond.
 pub(crate) async fn height(rpc: &Rpc) -> eyre::Result<u64> {
     Ok(parse_quantity(&rpc.call("eth_blockNumber", json!([])).await?)?.to())
 }
 
-/// A block of a node.
+/// Returns a node's block at `height`, with transaction hashes only.
 ///
 /// # Errors
-/// It does not answer, or has no such block.
+/// Returns an error if the node does not respond or does not have the block.
 pub(crate) async fn block(rpc: &Rpc, height: u64) -> eyre::Result<Value> {
     let block = rpc.call("eth_getBlockByNumber", json!([format!("{height:#x}"), false])).await?;
-    if block.is_null() { Err(eyre!("there is no block {height}")) } else { Ok(block) }
+    if block.is_null() { Err(eyre!("block {height} not found")) } else { Ok(block) }
 }
 
 impl RunningNode {
-    /// Waits until the head is at least this.
+    /// Waits until the node's head is at least `wanted`, and returns the elapsed time.
     ///
     /// # Errors
-    /// It takes too long.
+    /// Returns an error if `time_max` elapses first.
     pub async fn wait_for_height(&self, wanted: u64, time_max: Duration) -> eyre::Result<Duration> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             if height(&self.rpc).await.is_ok_and(|height| height >= wanted) {
-                return Ok(begun.elapsed());
+                return Ok(started_at.elapsed());
             }
-            if begun.elapsed() > time_max {
-                bail!("block {wanted} does not come within {time_max:?}:\n{}", self.log_tail());
+            if started_at.elapsed() > time_max {
+                bail!("timed out after {time_max:?} waiting for block {wanted}:\n{}", self.log_tail());
             }
             tokio::time::sleep(POLL).await;
         }
@@ -424,17 +426,17 @@ impl RunningNode {
     /// Waits for the receipt of a transaction.
     ///
     /// # Errors
-    /// It takes too long.
+    /// Returns an error if `time_max` elapses first.
     pub async fn wait_for_receipt(&self, hash: &B256, time_max: Duration) -> eyre::Result<Value> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             if let Ok(receipt) = self.rpc.call("eth_getTransactionReceipt", json!([hash])).await
                 && !receipt.is_null()
             {
                 return Ok(receipt);
             }
-            if begun.elapsed() > time_max {
-                bail!("{hash} has no receipt within {time_max:?}:\n{}", self.log_tail());
+            if started_at.elapsed() > time_max {
+                bail!("timed out after {time_max:?} waiting for the receipt of {hash}:\n{}", self.log_tail());
             }
             tokio::time::sleep(POLL).await;
         }

@@ -1,4 +1,4 @@
-//! Networks that are cut in pieces and joined again, in network namespaces.
+//! Partitions and heals a network, using network namespaces.
 use super::{Load, LocalCluster, Namespaces, namespaces::address, network::height};
 use eyre::{bail, eyre};
 use pervade_consensus::ValidatorSet;
@@ -8,44 +8,45 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for a network that can decide.
+/// The maximum wait for a block from a healthy network.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
-/// Longest wait for a network whose pieces were joined.
+/// The maximum wait for the network to recover after a partition heals.
 const JOIN_MAX: Duration = Duration::from_secs(90);
 
-/// Leaders that are cut off, one after the other.
+/// The number of proposers that are isolated in turn.
 const LEADERS: u64 = 4;
 
-/// What a cut network did.
+/// The results of the `partition` scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct PartitionReport {
-    /// Blocks decided while two were cut from the other two; those under way may still be.
+    /// The number of blocks decided during the 2/2 partition. A block that was already in flight may still complete.
     pub halves: u64,
-    /// From joining the halves to the next block.
+    /// The time from healing the 2/2 partition to the next block.
     pub halves_joined: Duration,
-    /// Blocks decided by three while one was cut off.
+    /// The number of blocks that three validators decided while the fourth was isolated.
     pub three: u64,
-    /// From joining that one to its being in step.
+    /// The time from reconnecting the isolated validator until it was synced.
     pub one_joined: Duration,
-    /// The validator whose turn it was, cut from the other three, again and again.
+    /// The results of repeatedly isolating the next proposer.
     pub leaders: LeaderReport,
 }
 
-/// Leaders that were cut off.
+/// The results of isolating the next proposer.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaderReport {
-    /// How many, one after the other.
+    /// The number of proposers that were isolated.
     pub count: u64,
-    /// Longest time from the cut to the others' next block.
+    /// The longest time from isolating a proposer until the others had decided two blocks.
     pub next_block: Duration,
-    /// Longest time from joining a leader to its being in step.
+    /// The longest time from reconnecting a proposer until it was synced.
     pub joined: Duration,
 }
 
-/// Cuts two from two, then one from three, each for so long, then one leader after the other, under a light load.
+/// Partitions the network 2/2 and then 1/3, each for `time`, and then isolates one proposer after another. A light load
+/// runs throughout.
 ///
 /// # Errors
-/// Two halves that decide, a fork, or a network that does not go on.
+/// Returns an error if blocks are decided without a quorum, the chain forks, or the network does not recover.
 pub async fn partition(dir: &Path, time: Duration) -> eyre::Result<PartitionReport> {
     let namespaces = Namespaces::create(4)?;
     let mut cluster = LocalCluster::create_in(dir, &namespaces, 200)?;
@@ -97,7 +98,7 @@ pub async fn partition(dir: &Path, time: Duration) -> eyre::Result<PartitionRepo
     Ok(PartitionReport { halves, halves_joined, three, one_joined, leaders })
 }
 
-/// Cuts off whoever proposes the next block, one leader after the other.
+/// Repeatedly isolates the proposer of the next block.
 async fn cut_leaders(cluster: &LocalCluster, namespaces: &Namespaces) -> eyre::Result<LeaderReport> {
     let configured = cluster.spec()?.pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default();
     let set = ValidatorSet::new(&configured)?;
@@ -105,14 +106,17 @@ async fn cut_leaders(cluster: &LocalCluster, namespaces: &Namespaces) -> eyre::R
     let mut report = LeaderReport { count: LEADERS, next_block: Duration::ZERO, joined: Duration::ZERO };
     for _ in 0..LEADERS {
         let head = best(cluster).await?;
-        let turn = set.proposer(head + 1, 0).account;
-        let leader = accounts.iter().position(|account| *account == turn).ok_or_else(|| eyre!("{turn}: whose?"))?;
+        let proposer = set.proposer(head + 1, 0).account;
+        let leader = accounts
+            .iter()
+            .position(|account| *account == proposer)
+            .ok_or_else(|| eyre!("unknown proposer {proposer}"))?;
         let others: Vec<usize> = (0..4).filter(|index| *index != leader).collect();
         for other in &others {
             namespaces.cut(leader, *other)?;
         }
         let cut = Instant::now();
-        // The block of its turn may have been decided while the ways were cut: the one after it shows that they go on.
+        // The proposer's block may have been decided while the links were being cut, so wait for the block after it.
         cluster.node(others[0]).wait_for_height(head + 2, BLOCK_MAX).await?;
         report.next_block = report.next_block.max(cut.elapsed());
         for other in &others {
@@ -135,10 +139,10 @@ async fn best(cluster: &LocalCluster) -> eyre::Result<u64> {
 }
 
 impl LocalCluster {
-    /// [`Self::create`] with each validator in a namespace of its own.
+    /// Like [`Self::create`], but creates four validators that each run in their own network namespace.
     ///
     /// # Errors
-    /// As [`Self::create`].
+    /// See [`Self::create`].
     pub fn create_in(dir: &Path, namespaces: &Namespaces, block_period_ms: u64) -> eyre::Result<Self> {
         let mut cluster = Self::create_on(dir, 4, block_period_ms, (0..4).map(address).collect(), 30_303)?;
         cluster.namespaces = (0..4).map(|index| namespaces.name(index)).collect();
@@ -148,12 +152,12 @@ impl LocalCluster {
 
 impl fmt::Display for PartitionReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| cut | blocks meanwhile | in step after joining |")?;
+        writeln!(f, "| partition | blocks during the partition | time to sync after healing |")?;
         writeln!(f, "|---|---|---|")?;
-        writeln!(f, "| 2 from 2 | {} | {:.2} s |", self.halves, self.halves_joined.as_secs_f32())?;
-        writeln!(f, "| 1 from 3 | {} | {:.2} s |", self.three, self.one_joined.as_secs_f32())?;
+        writeln!(f, "| 2/2 | {} | {:.2} s |", self.halves, self.halves_joined.as_secs_f32())?;
+        writeln!(f, "| 1/3 | {} | {:.2} s |", self.three, self.one_joined.as_secs_f32())?;
         let LeaderReport { count, next_block, joined } = self.leaders;
         let [next_block, joined] = [next_block, joined].map(|time| time.as_secs_f32());
-        write!(f, "| the leader, {count} times | 2 within {next_block:.2} s at most | {joined:.2} s at most |")
+        write!(f, "| proposer isolated {count} times | 2 within {next_block:.2} s | at most {joined:.2} s |")
     }
 }

@@ -1,21 +1,21 @@
-//! Lines on the error output while a scenario runs: its table comes at the end, and that may be an hour away.
+//! Progress output on stderr. A scenario prints its table only at the end, which can take an hour.
 use std::{fmt::Display, time::Instant};
 
-/// Tells how far a scenario is.
+/// A printer of timestamped progress lines.
 #[derive(Debug)]
 pub(super) struct Progress {
     scenario: &'static str,
-    begun: Instant,
+    started_at: Instant,
 }
 
 impl Progress {
-    /// A scenario begins.
-    pub(super) fn begin(scenario: &'static str) -> Self {
-        Self { scenario, begun: Instant::now() }
+    /// Starts the clock for a scenario.
+    pub(super) fn start(scenario: &'static str) -> Self {
+        Self { scenario, started_at: Instant::now() }
     }
 
-    /// One line.
-    pub(super) fn say(&self, what: impl Display) {
-        eprintln!("{} {:>5} s: {what}", self.scenario, self.begun.elapsed().as_secs());
+    /// Prints a progress line.
+    pub(super) fn print(&self, message: impl Display) {
+        eprintln!("{} {:>5} s: {message}", self.scenario, self.started_at.elapsed().as_secs());
     }
 }

@@ -1,4 +1,4 @@
-//! What is done to networks, and what is seen then.
+//! The basic scenarios: `kill`, `latency`, `one-dead`, `rejoin` and `recovery`.
 use super::{Latencies, Load, LoadReport, LocalCluster, network::height, progress::Progress};
 use eyre::bail;
 use serde_json::json;
@@ -7,52 +7,53 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for a killed validator to be in step again.
-const RETURN_MAX: Duration = Duration::from_secs(60);
-/// Longest wait for a block of a network that can decide.
+/// The maximum wait for a restarted validator to sync.
+const RECOVERY_MAX: Duration = Duration::from_secs(60);
+/// The maximum wait for a block from a healthy network.
 const BLOCK_MAX: Duration = Duration::from_secs(20);
-/// Longest wait for what is under way when a load ends.
+/// The maximum wait for the transactions in flight when the load stops.
 const SETTLE_MAX: Duration = Duration::from_secs(10);
-/// Blocks between two lines about how far a scenario is.
-const TOLD_BLOCKS: u64 = 1_000;
+/// The number of blocks between progress lines.
+const PROGRESS_BLOCKS: u64 = 1_000;
 
-/// One of four validators killed again and again.
+/// The results of the `kill` scenario.
 #[derive(Debug, Clone)]
 pub struct KillReport {
-    /// How often.
+    /// The number of kills.
     pub kills: usize,
-    /// From each start to the head of the others.
-    pub returns: Vec<Duration>,
-    /// Blocks decided meanwhile.
+    /// The time from each restart until the validator was synced.
+    pub recovery_times: Vec<Duration>,
+    /// The number of blocks decided during the scenario.
     pub blocks: u64,
-    /// What the load saw.
+    /// The results of the load generator.
     pub load: LoadReport,
-    /// Acknowledged transactions without a receipt at the end.
+    /// The number of acknowledged transactions that had no receipt at the end.
     pub lost: usize,
 }
 
-/// Median time between blocks.
+/// The median block times measured by the `one-dead` scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct PaceReport {
-    /// With four of four.
+    /// The median block time with all four validators running.
     pub healthy: Duration,
-    /// With three of four.
+    /// The median block time with one validator down.
     pub one_dead: Duration,
 }
 
-/// A validator that lost everything.
+/// The results of the `rejoin` or `recovery` scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct RejoinReport {
-    /// Blocks that it fetched.
+    /// The number of blocks that the wiped validators had to sync.
     pub blocks: u64,
-    /// How long that took.
+    /// The time that the recovery took.
     pub elapsed: Duration,
 }
 
-/// Kills validators in turns under load for so long: one every `every`, started again at once.
+/// Kills and immediately restarts the validators in turn, under load. The scenario lasts for `time` and pauses for
+/// `every` before each kill.
 ///
 /// # Errors
-/// A fork, a validator that does not come back, or a node that fails by itself.
+/// Returns an error if the chain forks, a validator fails to recover, or a node fails unexpectedly.
 pub async fn kill_under_load(dir: &Path, time: Duration, every: Duration, per_second: u32) -> eyre::Result<KillReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     cluster.start_all().await?;
@@ -61,24 +62,24 @@ pub async fn kill_under_load(dir: &Path, time: Duration, every: Duration, per_se
     let from = height(&follower.rpc).await?;
     let urls = (0..4).map(|index| cluster.node(index).rpc.url().to_owned()).collect();
     let load = Load::start(urls, follower.rpc.url().to_owned(), per_second);
-    let (begun, mut returns, mut victim) = (Instant::now(), Vec::new(), 0);
-    let progress = Progress::begin("kill");
-    while begun.elapsed() < time {
+    let (started_at, mut recovery_times, mut victim) = (Instant::now(), Vec::new(), 0);
+    let progress = Progress::start("kill");
+    while started_at.elapsed() < time {
         tokio::time::sleep(every).await;
         cluster.kill(victim)?;
         let started = Instant::now();
-        cluster.start_where_it_was(victim).await?;
+        cluster.restart_in_place(victim).await?;
         let wanted = height(&follower.rpc).await?;
-        cluster.node(victim).wait_for_height(wanted, RETURN_MAX).await?;
-        returns.push(started.elapsed());
-        let (kills, last) = (returns.len(), started.elapsed().as_secs_f32());
-        progress.say(format_args!("kill {kills}: validator {victim} was back after {last:.1} s, at block {wanted}"));
+        cluster.node(victim).wait_for_height(wanted, RECOVERY_MAX).await?;
+        recovery_times.push(started.elapsed());
+        let (kills, last) = (recovery_times.len(), started.elapsed().as_secs_f32());
+        progress.print(format_args!("kill {kills}: validator {victim} synced block {wanted} after {last:.1} s"));
         victim = (victim + 1) % cluster.len();
     }
     let load = load.finish(SETTLE_MAX).await;
     let last = height(&follower.rpc).await?;
     for index in 0..cluster.len() {
-        cluster.node(index).wait_for_height(last, RETURN_MAX).await?;
+        cluster.node(index).wait_for_height(last, RECOVERY_MAX).await?;
     }
     for number in [1, last / 2, last] {
         cluster.assert_same_block(number).await?;
@@ -88,13 +89,13 @@ pub async fn kill_under_load(dir: &Path, time: Duration, every: Duration, per_se
         let receipt = cluster.node(0).rpc.call("eth_getTransactionReceipt", json!([hash])).await?;
         lost += usize::from(receipt.is_null());
     }
-    Ok(KillReport { kills: returns.len(), returns, blocks: last - from, load, lost })
+    Ok(KillReport { kills: recovery_times.len(), recovery_times, blocks: last - from, load, lost })
 }
 
-/// Time from `eth_sendRawTransaction` on one node to the receipt on another, at a pace.
+/// Measures the time from `eth_sendRawTransaction` on one node to the receipt on another, at a fixed rate.
 ///
 /// # Errors
-/// The network does not decide.
+/// Returns an error if the network does not decide blocks.
 pub async fn latency(dir: &Path, time: Duration, per_second: u32) -> eyre::Result<LoadReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     cluster.start_all().await?;
@@ -105,10 +106,10 @@ pub async fn latency(dir: &Path, time: Duration, per_second: u32) -> eyre::Resul
     Ok(load.finish(SETTLE_MAX).await)
 }
 
-/// Median time between blocks under a light load, with all four validators and then without one.
+/// Measures the median block time under a light load, first with four validators and then with three.
 ///
 /// # Errors
-/// The network does not decide.
+/// Returns an error if the network does not decide blocks.
 pub async fn one_dead(dir: &Path, blocks: u64) -> eyre::Result<PaceReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     cluster.start_all().await?;
@@ -121,37 +122,37 @@ pub async fn one_dead(dir: &Path, blocks: u64) -> eyre::Result<PaceReport> {
     Ok(PaceReport { healthy, one_dead })
 }
 
-/// Empties a validator's folder after so many blocks, and starts it again.
+/// Deletes a validator's data directory after `blocks` blocks, and restarts the validator.
 ///
 /// # Errors
-/// It does not catch up, or with another chain.
+/// Returns an error if the validator fails to sync or ends up on a different chain.
 pub async fn rejoin(dir: &Path, blocks: u64) -> eyre::Result<RejoinReport> {
-    // As quick as it goes: only the number of blocks matters.
+    // Use a block period of zero, because only the number of blocks matters.
     let mut cluster = LocalCluster::create(dir, 4, 0)?;
     cluster.start_all().await?;
     let load = Load::start(vec![cluster.node(0).rpc.url().to_owned()], cluster.node(0).rpc.url().to_owned(), 50);
-    let progress = Progress::begin("rejoin");
-    for told in (TOLD_BLOCKS..blocks).step_by(TOLD_BLOCKS as usize).chain([blocks]) {
-        cluster.node(0).wait_for_height(told, Duration::from_secs(60 + TOLD_BLOCKS)).await?;
-        progress.say(format_args!("{told} of {blocks} blocks are made"));
+    let progress = Progress::start("rejoin");
+    for milestone in (PROGRESS_BLOCKS..blocks).step_by(PROGRESS_BLOCKS as usize).chain([blocks]) {
+        cluster.node(0).wait_for_height(milestone, Duration::from_secs(60 + PROGRESS_BLOCKS)).await?;
+        progress.print(format_args!("produced {milestone} of {blocks} blocks"));
     }
     cluster.kill(2)?;
     std::fs::remove_dir_all(cluster.datadir(2))?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.start(&[2]).await?;
     let wanted = height(&cluster.node(0).rpc).await?;
-    progress.say(format_args!("a validator without data begins to fetch {wanted} blocks"));
+    progress.print(format_args!("the wiped validator is syncing {wanted} blocks"));
     cluster.node(2).wait_for_height(wanted, Duration::from_secs(60 + blocks)).await?;
-    let elapsed = begun.elapsed();
+    let elapsed = started_at.elapsed();
     drop(load.finish(Duration::ZERO).await);
     cluster.assert_same_block(wanted).await?;
     Ok(RejoinReport { blocks: wanted, elapsed })
 }
 
-/// Half of the validators lose their disks for good, and the network is brought back as the operator's guide says.
+/// Deletes the data directories of half of the validators, and recovers the network as the operator guide describes.
 ///
 /// # Errors
-/// It does not decide again, or decides where it must not.
+/// Returns an error if consensus does not resume, or if the wiped validators sign before the operator allows it.
 pub async fn recovery(dir: &Path) -> eyre::Result<RejoinReport> {
     let mut cluster = LocalCluster::create(dir, 4, 0)?;
     cluster.start_all().await?;
@@ -162,17 +163,17 @@ pub async fn recovery(dir: &Path) -> eyre::Result<RejoinReport> {
         cluster.kill(lost)?;
         std::fs::remove_dir_all(cluster.datadir(lost))?;
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let head = height(&cluster.node(0).rpc).await?.max(height(&cluster.node(1).rpc).await?);
     cluster.start(&[2, 3]).await?;
     for index in 0..4 {
-        cluster.node(index).wait_for_height(head, RETURN_MAX).await?;
+        cluster.node(index).wait_for_height(head, RECOVERY_MAX).await?;
     }
-    // Longer than two empty blocks take: they keep silent, as they must.
+    // Wait for more than two empty block periods, to check that the wiped validators do not sign.
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let silent = height(&cluster.node(0).rpc).await?;
-    if silent > head {
-        bail!("block {silent} was decided with validators that do not know what they signed there");
+    let current = height(&cluster.node(0).rpc).await?;
+    if current > head {
+        bail!("block {current} was decided by validators that had lost their sign state");
     }
     for lost in [2, 3] {
         cluster.kill(lost)?;
@@ -180,10 +181,10 @@ pub async fn recovery(dir: &Path) -> eyre::Result<RejoinReport> {
     }
     cluster.start_with(&[2, 3], &["--validator.unsigned"]).await?;
     for index in 0..4 {
-        cluster.node(index).wait_for_height(head + 2, RETURN_MAX).await?;
+        cluster.node(index).wait_for_height(head + 2, RECOVERY_MAX).await?;
     }
     cluster.assert_same_block(head + 2).await?;
-    Ok(RejoinReport { blocks: head, elapsed: begun.elapsed() })
+    Ok(RejoinReport { blocks: head, elapsed: started_at.elapsed() })
 }
 
 async fn median_block_time(cluster: &LocalCluster, blocks: u64) -> eyre::Result<Duration> {
@@ -213,7 +214,7 @@ impl std::fmt::Display for Latencies {
 impl std::fmt::Display for RejoinReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let seconds = self.elapsed.as_secs_f64();
-        writeln!(f, "| blocks | in step after | blocks a second |")?;
+        writeln!(f, "| blocks | time to sync | blocks/s |")?;
         writeln!(f, "|---|---|---|")?;
         write!(f, "| {} | {seconds:.1} s | {:.0} |", self.blocks, self.blocks as f64 / seconds)
     }
@@ -221,10 +222,10 @@ impl std::fmt::Display for RejoinReport {
 
 impl std::fmt::Display for KillReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut returns = self.returns.clone();
-        returns.sort();
-        let median = returns.get(returns.len() / 2).copied().unwrap_or_default();
-        writeln!(f, "| kills | blocks | acknowledged | lost | return, median | return, slowest | latency |")?;
+        let mut recovery_times = self.recovery_times.clone();
+        recovery_times.sort();
+        let median = recovery_times.get(recovery_times.len() / 2).copied().unwrap_or_default();
+        writeln!(f, "| kills | blocks | acknowledged | lost | median recovery | slowest recovery | latency |")?;
         writeln!(f, "|---|---|---|---|---|---|---|")?;
         write!(
             f,
@@ -234,7 +235,7 @@ impl std::fmt::Display for KillReport {
             self.load.acknowledged.len(),
             self.lost,
             median.as_secs_f32(),
-            returns.last().copied().unwrap_or_default().as_secs_f32(),
+            recovery_times.last().copied().unwrap_or_default().as_secs_f32(),
             self.load.latencies
         )
     }

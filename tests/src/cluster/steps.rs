@@ -1,4 +1,4 @@
-//! What happens to a cluster step by step under load, and whether all is well afterwards.
+//! Timing and final consistency checks for scenarios that run a series of steps under load.
 use super::{
     Load, LoadReport,
     network::{block, height},
@@ -11,28 +11,29 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for a block, for a node to be in step, or for what is under way when the load ends.
+/// The maximum wait for a block, for a node to sync, or for the transactions in flight when the load stops.
 pub(super) const WAIT: Duration = Duration::from_secs(60);
 
-/// What the steps took.
+/// The results of a scenario that consists of timed steps.
 #[derive(Debug, Clone, Default)]
 pub struct StepsReport {
-    /// What happened, and how long it took.
+    /// The description and duration of each step.
     pub steps: Vec<(String, Duration)>,
-    /// Blocks that were decided.
+    /// The number of blocks decided during the scenario.
     pub blocks: u64,
-    /// What the load saw.
+    /// The results of the load generator.
     pub load: LoadReport,
-    /// Acknowledged transactions that a node has no receipt of at the end.
+    /// The number of receipts of acknowledged transactions that were missing at the end.
     pub lost: usize,
 }
 
 impl StepsReport {
-    pub(super) fn add(&mut self, step: impl Into<String>, begun: Instant) {
-        self.steps.push((step.into(), begun.elapsed()));
+    pub(super) fn add(&mut self, step: impl Into<String>, started_at: Instant) {
+        self.steps.push((step.into(), started_at.elapsed()));
     }
 
-    /// Ends the load. All these nodes must have the same blocks then; the first and the last are asked for receipts.
+    /// Stops the load and checks that all `nodes` have the same blocks. Counts the missing receipts on the first and
+    /// the last node.
     pub(super) async fn finish(&mut self, load: Load, from: u64, nodes: &[&RunningNode]) -> eyre::Result<()> {
         self.load = load.finish(WAIT).await;
         let mut last = from;
@@ -54,7 +55,7 @@ impl StepsReport {
     }
 }
 
-/// Every block up to a height, with its state, is the same on all nodes.
+/// Checks that all nodes have the same blocks and state roots up to height `last`.
 async fn same_blocks(nodes: &[&RunningNode], last: u64) -> eyre::Result<()> {
     for number in 0..=last {
         let mut expected = None;
@@ -62,7 +63,11 @@ async fn same_blocks(nodes: &[&RunningNode], last: u64) -> eyre::Result<()> {
             let found = block(&node.rpc, number).await?;
             let found = (found["hash"].clone(), found["stateRoot"].clone());
             let expected = expected.get_or_insert_with(|| found.clone());
-            ensure!(*expected == found, "block {number}: {expected:?}, and on {} {found:?}", node.rpc.url());
+            ensure!(
+                *expected == found,
+                "block {number} differs on {}: expected {expected:?}, got {found:?}",
+                node.rpc.url()
+            );
         }
     }
     Ok(())

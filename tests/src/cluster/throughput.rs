@@ -1,4 +1,4 @@
-//! How much validators on one machine take, next to a development node and to an older version.
+//! Measures the throughput of local validators, compared with a development node and with an older version.
 use super::{Load, LocalCluster, network::block, network::height};
 use crate::{
     harness::{NodeOptions, Rpc, RunningNode},
@@ -12,72 +12,72 @@ use std::{
 };
 use tokio::runtime::Runtime;
 
-/// Longest wait for a first block.
+/// The maximum wait for a block.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
-/// Transfers a second while the time to a receipt is measured.
+/// The number of transfers per second while the receipt latency is measured.
 const RECEIPT_RATE: u32 = 70;
-/// Gas limit of all chains.
+/// The block gas limit of every measured chain.
 const GAS_LIMIT: u64 = 200_000_000;
-/// Decimals of the table's figures.
+/// The number of decimal places in each numeric column.
 const DECIMALS: [usize; 4] = [0, 3, 3, 1];
 
-/// What is measured.
+/// The options of the throughput benchmark.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ThroughputOptions {
-    /// Runs of each, alternating
+    /// Number of runs per configuration, interleaved
     #[arg(long, default_value_t = 3)]
     pub runs: usize,
-    /// Loads
+    /// Workloads to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "transfers")]
     pub workloads: Vec<Workload>,
-    /// Transactions of each run
+    /// Number of transactions per run
     #[arg(long, default_value_t = 20_000)]
     pub count: u64,
     /// Number of senders
     #[arg(long, default_value_t = 400)]
     pub senders: u32,
-    /// Connections, each with one batch of 50 under way
+    /// Number of connections, each with one batch of 50 in flight
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
-    /// Sizes of the networks that are measured beside the development node
+    /// Network sizes to measure in addition to the development node
     #[arg(long, value_delimiter = ',', default_value = "4")]
     pub validators: Vec<usize>,
-    /// Block period, milliseconds
+    /// Block period, in milliseconds
     #[arg(long, default_value_t = 200)]
     pub period_ms: u64,
-    /// Seconds of light load before each run, for the time to a receipt; 0: not measured
+    /// Seconds of light load before each run to measure receipt latency (0 disables the measurement)
     #[arg(long, default_value_t = 0)]
     pub receipt_seconds: u64,
-    /// Binary of an older version, run in turns with this one
+    /// Older binary to run alternately with this one
     #[arg(long, value_name = "FILE")]
     pub old: Option<PathBuf>,
 }
 
-/// One run. What was not measured is NaN.
+/// The measurements of one run. Values that were not measured are NaN.
 #[derive(Debug, Clone, Copy)]
-struct Run {
-    /// Included transactions a second.
+struct RunMeasurement {
+    /// The number of included transactions per second.
     rate: f64,
-    /// CPU seconds per 10,000 transactions: of the node that takes them from clients, and of the others on average.
+    /// The CPU seconds per 10,000 transactions on the node that receives them, and on average on the other nodes.
     cpu_per_10k: [f64; 2],
-    /// Median time from a request to its receipt under light load, milliseconds.
+    /// The median time from submission to the receipt under light load, in milliseconds.
     receipt_ms: f64,
 }
 
-/// Medians.
+/// A table of the median measurements of each configuration.
 #[derive(Debug, Clone)]
 pub struct ThroughputReport {
     rows: Vec<Vec<String>>,
 }
 
-/// Runs everything, all kinds of networks and both versions in turns.
+/// Runs the benchmark, interleaving the network sizes and the versions.
 ///
 /// # Errors
-/// A node does not start, or a run is without a verified result.
+/// Returns an error if a node does not start or the result of a run cannot be verified.
 pub fn throughput(dir: &Path, options: &ThroughputOptions) -> eyre::Result<ThroughputReport> {
     let runtime = Runtime::new()?;
     let old = options.old.as_ref().map(|old| old.canonicalize().wrap_err("--old")).transpose()?;
-    // `None`: this version; the development node.
+    // In `versions`, `None` is the binary under test. In `networks`, it is the development node.
     let versions: Vec<_> = [None].into_iter().chain(old.as_deref().map(Some)).collect();
     let networks: Vec<_> = [None].into_iter().chain(options.validators.iter().copied().map(Some)).collect();
     let mut rows = Vec::new();
@@ -86,12 +86,12 @@ pub fn throughput(dir: &Path, options: &ThroughputOptions) -> eyre::Result<Throu
         for _ in 0..options.runs.max(1) {
             for (network, runs) in networks.iter().zip(&mut runs) {
                 for (&binary, runs) in versions.iter().zip(runs) {
-                    let folder = tempfile::tempdir_in(dir)?;
+                    let node_dir = tempfile::tempdir_in(dir)?;
                     runs.push(match *network {
-                        None => run_single(&runtime, folder.path(), binary, workload, options)?,
+                        None => run_single(&runtime, node_dir.path(), binary, workload, options)?,
                         Some(validators) => {
                             let cluster =
-                                LocalCluster::create_by(binary, folder.path(), validators, options.period_ms)?;
+                                LocalCluster::create_by(binary, node_dir.path(), validators, options.period_ms)?;
                             run_cluster(&runtime, cluster, workload, options)?
                         }
                     });
@@ -123,7 +123,7 @@ fn run_single(
     binary: Option<&Path>,
     workload: Workload,
     options: &ThroughputOptions,
-) -> eyre::Result<Run> {
+) -> eyre::Result<RunMeasurement> {
     let mut node = NodeOptions::dev(&dir.join("data")).arg("--dev.period").arg(format!("{}ms", options.period_ms));
     if let Some(binary) = binary {
         node = node.binary(binary);
@@ -137,7 +137,7 @@ fn run_cluster(
     mut cluster: LocalCluster,
     workload: Workload,
     options: &ThroughputOptions,
-) -> eyre::Result<Run> {
+) -> eyre::Result<RunMeasurement> {
     runtime.block_on(cluster.start_all())?;
     runtime.block_on(cluster.node(0).wait_for_height(1, BLOCK_MAX))?;
     let nodes: Vec<&RunningNode> = (0..cluster.len()).map(|index| cluster.node(index)).collect();
@@ -150,13 +150,13 @@ fn run_cluster(
     Ok(run)
 }
 
-/// The load goes to the first of the nodes.
+/// Measures one run, sending the load to the first node.
 fn measure(
     runtime: &Runtime,
     nodes: &[&RunningNode],
     workload: Workload,
     options: &ThroughputOptions,
-) -> eyre::Result<Run> {
+) -> eyre::Result<RunMeasurement> {
     let receipt_ms = runtime.block_on(receipt_ms(nodes[0], options.receipt_seconds))?;
     let load = LoadOptions {
         url: nodes[0].rpc.url().to_owned(),
@@ -172,14 +172,14 @@ fn measure(
     let before = cpu()?;
     let report = run(&load)?;
     let used: Vec<f64> = cpu()?.iter().zip(before).map(|(after, before)| after - before).collect();
-    // What prepares the load (funds, contracts) is included work too.
+    // The count includes the setup transactions that fund accounts and deploy contracts.
     let last = runtime.block_on(height(&nodes[0].rpc))?;
     let transactions = runtime.block_on(transactions(&nodes[0].rpc, first, last))?;
-    ensure!(transactions >= options.count, "{transactions} transactions are in blocks, {} were sent", options.count);
+    ensure!(transactions >= options.count, "only {transactions} of {} transactions were included", options.count);
     let per_10k = |cpu_s: f64| cpu_s * 10_000.0 / transactions as f64;
     let others = used.get(1..).filter(|others| !others.is_empty());
     let others = others.map_or(f64::NAN, |others| others.iter().sum::<f64>() / others.len() as f64);
-    Ok(Run { rate: report.rate(), cpu_per_10k: [per_10k(used[0]), per_10k(others)], receipt_ms })
+    Ok(RunMeasurement { rate: report.rate(), cpu_per_10k: [per_10k(used[0]), per_10k(others)], receipt_ms })
 }
 
 async fn receipt_ms(node: &RunningNode, seconds: u64) -> eyre::Result<f64> {
@@ -188,10 +188,10 @@ async fn receipt_ms(node: &RunningNode, seconds: u64) -> eyre::Result<f64> {
     }
     let url = node.rpc.url().to_owned();
     let load = Load::start(vec![url.clone()], url, RECEIPT_RATE);
-    // It ends between two bursts: a request that is cut off would be waited for in vain.
+    // Stop between two bursts, because the load would wait forever for an interrupted request.
     tokio::time::sleep(Duration::from_secs(seconds) + Duration::from_millis(100)).await;
     let report = load.finish(BLOCK_MAX).await;
-    ensure!(report.seen > 0, "no receipt came:\n{}", node.log_tail());
+    ensure!(report.seen > 0, "no receipt was observed:\n{}", node.log_tail());
     Ok(report.latencies.p50.as_secs_f64() * 1e3)
 }
 
@@ -204,10 +204,10 @@ async fn transactions(node: &Rpc, first: u64, last: u64) -> eyre::Result<u64> {
     Ok(count)
 }
 
-/// In the order of the table's columns.
-fn medians(runs: &[Run]) -> [f64; 4] {
+/// Returns the median of each measurement, in column order.
+fn medians(runs: &[RunMeasurement]) -> [f64; 4] {
     std::array::from_fn(|column| {
-        let figure = |run: &Run| [run.rate, run.cpu_per_10k[0], run.cpu_per_10k[1], run.receipt_ms][column];
+        let figure = |run: &RunMeasurement| [run.rate, run.cpu_per_10k[0], run.cpu_per_10k[1], run.receipt_ms][column];
         let mut values: Vec<f64> = runs.iter().map(figure).collect();
         values.sort_by(f64::total_cmp);
         values[values.len() / 2]
@@ -227,7 +227,7 @@ impl fmt::Display for ThroughputReport {
             "nodes",
             "version",
             "included/s",
-            "CPU s/10,000, asked node",
+            "CPU s/10,000, receiving node",
             "each other node",
             "receipt, ms",
         ];

@@ -1,4 +1,4 @@
-//! Another version comes to a network as the operator's guide says, one validator after the other, and goes again.
+//! Performs a rolling upgrade and downgrade, as the operator guide describes.
 use super::{
     Load, LocalCluster,
     network::height,
@@ -6,14 +6,14 @@ use super::{
 };
 use std::{fs, path::Path, time::Instant};
 
-/// Blocks that the cluster decides between two steps.
-const BETWEEN: u64 = 10;
+/// The number of blocks between steps.
+const STEP_BLOCKS: u64 = 10;
 
-/// Four validators of the version `old` get the binary under test, one after the other and under load, and then the old
-/// one again.
+/// Upgrades four validators from the binary `old` to the binary under test, one at a time and under load. Then
+/// downgrades them again.
 ///
 /// # Errors
-/// A fork, different states, or a node that does not get in step.
+/// Returns an error if the chain forks, the states differ, or a node fails to sync.
 pub async fn upgrade(dir: &Path, old: &Path, per_second: u32) -> eyre::Result<StepsReport> {
     let old = fs::canonicalize(old)?;
     let mut cluster = LocalCluster::create_by(Some(&old), dir, 4, 200)?;
@@ -26,18 +26,18 @@ pub async fn upgrade(dir: &Path, old: &Path, per_second: u32) -> eyre::Result<St
 
     cluster.set_binary(None);
     for index in 0..cluster.len() {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         cluster.stop(index).await?;
         start(&mut cluster, index).await?;
-        report.add(format!("validator {index} gets the new version: to the head"), begun);
+        report.add(format!("upgrade validator {index} and sync"), started_at);
     }
     cluster.set_binary(Some(&old));
     for index in 0..cluster.len() {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         cluster.stop(index).await?;
-        forget_chain(&cluster.datadir(index))?;
+        delete_chain_data(&cluster.datadir(index))?;
         start(&mut cluster, index).await?;
-        report.add(format!("validator {index} gets the old version, without its data: to the head"), begun);
+        report.add(format!("downgrade validator {index} and sync from scratch"), started_at);
     }
     let nodes: Vec<_> = (0..cluster.len()).map(|index| cluster.node(index)).collect();
     report.finish(load, from, &nodes).await?;
@@ -45,14 +45,15 @@ pub async fn upgrade(dir: &Path, old: &Path, per_second: u32) -> eyre::Result<St
 }
 
 async fn start(cluster: &mut LocalCluster, index: usize) -> eyre::Result<()> {
-    cluster.start_where_it_was(index).await?;
+    cluster.restart_in_place(index).await?;
     cluster.catch_up(index, WAIT).await?;
-    let wanted = height(&cluster.node(index).rpc).await? + BETWEEN;
+    let wanted = height(&cluster.node(index).rpc).await? + STEP_BLOCKS;
     cluster.node(index).wait_for_height(wanted, WAIT).await.map(drop)
 }
 
-/// An old version may not read what a newer one wrote. What the validator signed stays, and what it has acknowledged.
-fn forget_chain(datadir: &Path) -> eyre::Result<()> {
+/// Deletes the data that an older version may be unable to read. Keeps the consensus files and the transaction pool
+/// journal.
+fn delete_chain_data(datadir: &Path) -> eyre::Result<()> {
     for entry in fs::read_dir(datadir)? {
         let entry = entry?;
         if entry.file_name() == "consensus" || entry.file_name() == "txpool" {

@@ -1,4 +1,4 @@
-//! A chain in a temporary folder, and blocks for it.
+//! A temporary chain for benchmarks, with helpers to build blocks.
 use alloy_consensus::{BlockBody, Header, SignableTransaction, TxEip1559, crypto::secp256k1::sign_message};
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 pub(crate) const CHAIN_ID: u64 = 1337;
 const GAS_LIMIT: u64 = 10_000_000_000;
 
-/// An open chain, with the settings that a node has by default. Its files go when it is dropped.
+/// A chain with the node's default settings. Its files are deleted when it is dropped.
 pub(crate) struct BenchChain {
     pub(crate) spec: ChainSpec,
     pub(crate) storage: Storage,
@@ -20,7 +20,7 @@ pub(crate) struct BenchChain {
     directory: TempDir,
 }
 
-/// A key that signs.
+/// A deterministic account that signs transactions and tracks its nonce.
 #[derive(Debug, Clone)]
 pub(crate) struct Signer {
     key: B256,
@@ -35,22 +35,22 @@ impl Signer {
         Ok(Self { key, address: PrivateKeySigner::from_bytes(&key)?.address(), nonce: 0, max_fee_per_gas: 0 })
     }
 
-    /// One that pays up to so much for gas, wei.
+    /// Creates a signer whose transactions offer up to `max_fee_per_gas` wei per gas.
     pub(crate) fn paying(index: u64, max_fee_per_gas: u128) -> eyre::Result<Self> {
         Ok(Self { max_fee_per_gas, ..Self::new(index)? })
     }
 
-    /// Next nonce.
+    /// Returns the next nonce.
     pub(crate) fn nonce(&self) -> u64 {
         self.nonce
     }
 
-    /// Signs a digest, 65 bytes.
+    /// Returns the 65-byte signature of a digest.
     pub(crate) fn sign_digest(&self, digest: B256) -> eyre::Result<Bytes> {
         Ok(sign_message(self.key, digest).wrap_err("signing")?.as_bytes().to_vec().into())
     }
 
-    /// Its public key, compressed.
+    /// Returns the compressed public key.
     pub(crate) fn public_key(&self) -> eyre::Result<Bytes> {
         let signer = PrivateKeySigner::from_bytes(&self.key)?;
         Ok(signer.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into())
@@ -74,12 +74,12 @@ impl Signer {
 }
 
 impl BenchChain {
-    /// A new chain without fees in a folder below `parent`.
+    /// Creates a chain without fees in a temporary directory under `parent`.
     pub(crate) fn new(parent: Option<&Path>, funded: Vec<(Address, U256)>) -> eyre::Result<Self> {
         Self::with(parent, funded, StorageOptions::default(), |_| ())
     }
 
-    /// As [`Self::new`], with other settings of storage and of the network.
+    /// Creates a chain like [`Self::new`], with custom storage options and network parameters.
     pub(crate) fn with(
         parent: Option<&Path>,
         funded: Vec<(Address, U256)>,
@@ -109,7 +109,7 @@ impl BenchChain {
         Ok(Self { spec, storage, options, directory })
     }
 
-    /// Closes and opens again: what was in memory is gone. Nobody else may hold the storage.
+    /// Closes and reopens the storage, which clears its caches. No other handle to the storage may exist.
     pub(crate) fn reopen(self) -> eyre::Result<Self> {
         let Self { spec, storage, options, directory } = self;
         drop(storage);
@@ -117,27 +117,27 @@ impl BenchChain {
         Ok(Self { spec, storage, options, directory })
     }
 
-    /// Executes a block of these transactions on the head. All must be taken.
+    /// Executes a block of these transactions on top of the head. Fails unless all of them are included and succeed.
     pub(crate) fn propose(&self, transactions: Vec<(Transaction, Address)>) -> eyre::Result<ExecutedBlock> {
         let count = transactions.len();
         let timestamp = self.storage.head().header().timestamp + 1;
         let proposal = self.propose_at(timestamp, transactions)?;
         eyre::ensure!(
             proposal.executed.block.senders.len() == count,
-            "{count} transactions became {}: {:?}",
+            "only {} of {count} transactions were included; first rejection: {:?}",
             proposal.executed.block.senders.len(),
-            proposal.refused.first()
+            proposal.rejected.first()
         );
         let mut before = 0;
-        for (place, receipt) in proposal.executed.receipts.iter().enumerate() {
+        for (index, receipt) in proposal.executed.receipts.iter().enumerate() {
             let gas = receipt.cumulative_gas_used - before;
-            eyre::ensure!(receipt.success(), "transaction {place} of {count} failed after {gas} gas");
+            eyre::ensure!(receipt.success(), "transaction {index} of {count} failed after {gas} gas");
             before = receipt.cumulative_gas_used;
         }
         Ok(proposal.executed)
     }
 
-    /// Executes a block of these transactions on the head, at a time (unix seconds).
+    /// Executes a block of these transactions on top of the head, with the given timestamp in Unix seconds.
     pub(crate) fn propose_at(
         &self,
         timestamp: u64,
@@ -145,12 +145,12 @@ impl BenchChain {
     ) -> eyre::Result<Proposal> {
         let head = self.storage.head();
         let attributes = ProposalAttributes { timestamp, proposer: Address::ZERO, time_max: Duration::from_secs(600) };
-        let mut source = Listed(transactions.into_iter());
+        let mut source = TransactionList(transactions.into_iter());
         let view = self.storage.latest_view();
         Ok(propose_block(&self.spec, head.header(), head.hash, &view, &attributes, &mut source)?)
     }
 
-    /// A block without transactions that brings this state.
+    /// Returns an empty block that applies the given state update.
     pub(crate) fn block_with_state(&self, state: StateUpdate) -> ExecutedBlock {
         let head = self.storage.head();
         let header = Header {
@@ -175,14 +175,14 @@ impl BenchChain {
     }
 }
 
-struct Listed(std::vec::IntoIter<(Transaction, Address)>);
+struct TransactionList(std::vec::IntoIter<(Transaction, Address)>);
 
-impl TransactionSource for Listed {
+impl TransactionSource for TransactionList {
     fn next(&mut self) -> Option<ProposalTransaction> {
         let (transaction, sender) = self.0.next()?;
         let hash = *transaction.tx_hash();
         Some(ProposalTransaction { transaction: Arc::new(transaction), hash, sender })
     }
 
-    fn refuse(&mut self) {}
+    fn skip_sender(&mut self) {}
 }

@@ -1,4 +1,4 @@
-//! Blocks from transactions: executed, with roots, and committed.
+//! Benchmarks of block execution, including root computation, and of committing the block.
 use super::{
     ComponentOptions, Stage,
     chain::{BenchChain, Signer},
@@ -7,9 +7,9 @@ use alloy_consensus::transaction::SignerRecoverable;
 use alloy_primitives::{Address, Bytes, TxKind, U256, hex, keccak256};
 use pervade_storage::Transaction;
 
-/// Senders that take turns.
+/// The number of senders, which are used round-robin.
 const SENDERS: u64 = 400;
-/// Wei of each.
+/// The initial balance of each sender in wei.
 const BALANCE: u128 = 1_000_000_000_000_000_000_000;
 /// Creation code of `LoadToken`; see `tests/contracts`.
 const TOKEN_CODE: &str = include_str!("../../contracts/LoadToken.hex");
@@ -43,15 +43,15 @@ pub(super) fn measure(options: &ComponentOptions) -> eyre::Result<Vec<Stage>> {
 }
 
 fn transfers(signers: &mut [Signer], count: usize) -> eyre::Result<Vec<(Transaction, Address)>> {
-    let turns = (0..count).map(|turn| {
-        let place = turn % signers.len();
-        let signer = &mut signers[place];
-        Ok((signer.sign(TxKind::Call(recipient(turn)), 1, 21_000, Bytes::new())?, signer.address))
+    let transactions = (0..count).map(|index| {
+        let sender = index % signers.len();
+        let signer = &mut signers[sender];
+        Ok((signer.sign(TxKind::Call(recipient(index)), 1, 21_000, Bytes::new())?, signer.address))
     });
-    turns.collect()
+    transactions.collect()
 }
 
-/// A token of which every signer has some.
+/// Deploys a token and gives every signer a balance.
 fn deploy(chain: &BenchChain, signers: &mut [Signer]) -> eyre::Result<Address> {
     let mut code = hex::decode(TOKEN_CODE.trim())?;
     code.extend(U256::from(u128::MAX).to_be_bytes::<32>());
@@ -69,19 +69,19 @@ fn deploy(chain: &BenchChain, signers: &mut [Signer]) -> eyre::Result<Address> {
 }
 
 fn token_transfers(signers: &mut [Signer], token: Address, count: usize) -> eyre::Result<Vec<(Transaction, Address)>> {
-    let turns = (0..count).map(|turn| {
-        let place = turn % signers.len();
-        let signer = &mut signers[place];
-        let input = token_transfer(recipient(turn), 1);
+    let transactions = (0..count).map(|index| {
+        let sender = index % signers.len();
+        let signer = &mut signers[sender];
+        let input = token_transfer(recipient(index), 1);
         Ok((signer.sign(TxKind::Call(token), 0, 100_000, input)?, signer.address))
     });
-    turns.collect()
+    transactions.collect()
 }
 
 fn token_transfer(to: Address, value: u64) -> Bytes {
     [&hex!("a9059cbb")[..], &to.into_word()[..], &U256::from(value).to_be_bytes::<32>()].concat().into()
 }
 
-fn recipient(turn: usize) -> Address {
-    Address::from_word(keccak256((turn as u64 % SENDERS).to_be_bytes()))
+fn recipient(index: usize) -> Address {
+    Address::from_word(keccak256((index as u64 % SENDERS).to_be_bytes()))
 }

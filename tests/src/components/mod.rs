@@ -1,43 +1,44 @@
-//! Parts of a node, measured one by one: where the time of a block goes.
+//! Benchmarks of individual node components, which show where the time to process a block is spent.
 pub(crate) mod chain;
-mod due;
 mod execution;
 mod recovery;
+mod scheduled;
 pub(crate) mod stage;
 mod state;
 
-pub use due::{DueOptions, measure_due};
+pub use scheduled::{ScheduledOptions, measure_scheduled};
 pub use stage::Stage;
 
 use std::path::PathBuf;
 
-/// What is measured.
+/// The options of the component benchmarks.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ComponentOptions {
-    /// Transactions of the recovery and execution stages
+    /// Number of transactions in the recovery and execution stages
     #[arg(long, default_value_t = 10_000)]
     pub transactions: usize,
-    /// Accounts of the states whose root is updated
+    /// Sizes of the states, in accounts, whose root is updated
     #[arg(long, value_delimiter = ',', default_value = "10000,1000000,5000000")]
     pub accounts: Vec<u64>,
-    /// Keys that a block touches there
+    /// Numbers of keys that a block changes
     #[arg(long, value_delimiter = ',', default_value = "100,1000,10000")]
     pub keys: Vec<usize>,
-    /// Blocks of 1,000 keys that each figure is taken from; so many more of fewer keys, fewer of more
+    /// Number of 1,000-key blocks per measurement, scaled inversely for other block sizes
     #[arg(long, default_value_t = 50)]
     pub blocks: usize,
-    /// Folder for databases (default: the system's temporary folder)
+    /// Directory for the databases (default: the system's temporary directory)
     #[arg(long)]
     pub directory: Option<PathBuf>,
 }
 
-/// Measures everything and prints the tables.
+/// Runs all component benchmarks and prints the results.
 ///
 /// # Errors
-/// Whatever storage or execution cannot do.
+///
+/// Returns an error if storage or execution fails.
 pub fn measure(options: &ComponentOptions) -> eyre::Result<()> {
     println!("sender recovery\n{}\n", stage::print(&recovery::measure(options)?));
     println!("execution\n{}\n", stage::print(&execution::measure(options)?));
-    println!("state root and commit: blocks that change accounts all over the state\n{}", state::measure(options)?);
+    println!("state root and commit: blocks that change random accounts\n{}", state::measure(options)?);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Senders from signatures.
+//! Benchmarks of recovering transaction senders from signatures.
 use super::{ComponentOptions, Stage, chain::Signer};
 use alloy_consensus::transaction::SignerRecoverable;
 use alloy_eips::eip2718::{Decodable2718, Encodable2718};
@@ -20,7 +20,7 @@ pub(super) fn measure(options: &ComponentOptions) -> eyre::Result<Vec<Stage>> {
         Ok(transactions.iter().map(|transaction| transaction.recover_signer()).collect::<Result<Vec<_>, _>>()?)
     })?;
     let (all, _) = Stage::run("recover, all threads", "tx", count, || Ok(recover_senders(&transactions, &|_| None)?))?;
-    let (known, _) = Stage::run("known to the pool", "tx", count, || {
+    let (known, _) = Stage::run("cached by the pool", "tx", count, || {
         Ok(recover_senders(&transactions, &|_| Some(signer.address))?)
     })?;
     let decoding = decoding.relative_to(&one);

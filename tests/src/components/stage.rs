@@ -1,34 +1,35 @@
-//! One measured part.
+//! Measures the time and memory of one benchmark stage.
 use crate::load::{own_usage, reset_peak, table};
 use std::{fs, process, time::Instant};
 
-/// Nanoseconds of a second.
+/// The number of nanoseconds per second.
 const NS_PER_S: f64 = 1e9;
 
-/// CPU time, wall time and memory of a piece of work.
+/// The CPU time, wall time and memory use of a benchmark stage.
 #[derive(Debug, Clone)]
 pub struct Stage {
-    /// What was done.
+    /// The name of the stage.
     pub name: String,
-    /// What one unit of it is.
+    /// The unit of work, such as `tx` or `block`.
     pub unit: &'static str,
-    /// How many units were done.
+    /// The number of units processed.
     pub units: usize,
-    /// Elapsed, seconds.
+    /// The elapsed time in seconds.
     pub wall_s: f64,
-    /// Of all threads, seconds.
+    /// The CPU time of all threads in seconds.
     pub cpu_s: f64,
-    /// Most resident memory while it ran, MiB.
+    /// The peak resident memory during the stage in MiB.
     pub peak_mib: f64,
-    /// CPU time per unit, as a multiple of another stage of the same run.
+    /// The CPU time per unit relative to another stage, with that stage's name.
     pub ratio: Option<(f64, String)>,
 }
 
 impl Stage {
-    /// Does the work and measures it.
+    /// Runs `work` and measures it.
     ///
     /// # Errors
-    /// The work's own.
+    ///
+    /// Returns an error if `work` fails or the resource usage cannot be read.
     pub fn run<T>(
         name: impl Into<String>,
         unit: &'static str,
@@ -46,7 +47,7 @@ impl Stage {
         Ok((stage, result))
     }
 
-    /// States the CPU time per unit as a multiple of `other`'s.
+    /// Sets the ratio of this stage's CPU time per unit to that of `other`.
     pub fn relative_to(mut self, other: &Self) -> Self {
         self.ratio = Some((self.cpu_s_per_unit() / other.cpu_s_per_unit(), other.name.clone()));
         self
@@ -61,21 +62,21 @@ fn cpu_s() -> eyre::Result<f64> {
     Ok(cpu_ns()? / NS_PER_S)
 }
 
-/// CPU time of all threads there are: by the nanosecond where the kernel counts so, else by the hundredth of a second.
+/// Returns the CPU time of all live threads in nanoseconds. Without `schedstat`, the resolution is 10 ms.
 pub(crate) fn cpu_ns() -> eyre::Result<f64> {
-    // The kernel brings the counter of a running thread up to date at each tick, and when the thread gives way.
+    // The kernel updates a running thread's counter only on a tick or when the thread yields.
     std::thread::yield_now();
     let Ok(threads) = fs::read_dir("/proc/self/task") else { return Ok(own_usage()?.cpu_s * NS_PER_S) };
     let mut sum_ns = 0.0;
     for thread in threads {
-        // A thread may end while this is read.
+        // The thread may have exited since the directory was listed.
         let Ok(counters) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
         sum_ns += counters.split(' ').next().and_then(|ns| ns.parse::<f64>().ok()).unwrap_or(0.0);
     }
     if sum_ns > 0.0 { Ok(sum_ns) } else { Ok(own_usage()?.cpu_s * NS_PER_S) }
 }
 
-/// The stages as a table.
+/// Formats the stages as a table.
 pub(super) fn print(stages: &[Stage]) -> String {
     let rows: Vec<_> = stages
         .iter()

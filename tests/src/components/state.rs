@@ -1,8 +1,8 @@
-//! State roots of small and large states, and what it takes to make a block durable.
+//! Benchmarks of state root computation and durable commits for states of different sizes.
 //!
-//! A state is filled by blocks whose accounts ascend by hash, so that most of its trie is written once. Then it is closed
-//! and opened again, and RocksDB has done its compactions: what is measured is not what came before. A round of keys all
-//! over the state warms the caches, as a running node's are; they hold no more than a node's do.
+//! The state is filled in ascending order of account hash, so that most trie nodes are written only once. The storage
+//! is then reopened and compacted, so that the setup does not affect the measurement. Finally, random updates warm the
+//! caches, which have the node's default sizes.
 use super::{ComponentOptions, Stage, chain::BenchChain};
 use crate::load::table;
 use alloy_primitives::{Address, KECCAK256_EMPTY, U256, keccak256};
@@ -10,45 +10,45 @@ use indicatif::{ProgressBar, ProgressStyle};
 use pervade_storage::{AccountChange, AccountState, StateChanges};
 use std::{fs::File, io::Write, path::Path};
 
-/// Accounts that one block adds while a state is filled.
+/// The number of accounts added per block while the state is filled.
 const FILL_ACCOUNTS: usize = 25_000;
-/// Keys of a round that warms the caches: more than there are nodes in the trie's fifth level.
+/// The number of keys used to warm the caches, which exceeds the number of nodes in the fifth level of the trie.
 const WARMING_KEYS: usize = 200_000;
-/// Keys of a block of which there are as many as asked for.
-const USUAL_KEYS: usize = 1_000;
-/// Bytes that the bare writes sync, a block's order of magnitude.
+/// The block size in keys to which the `blocks` option refers.
+const REFERENCE_KEYS: usize = 1_000;
+/// The size of each write in the disk baseline, which is roughly the size of a block.
 const SYNC_BYTES: usize = 100_000;
 
-/// What blocks of one size cost on one state.
-struct Row {
+/// The measurements for one block size and one state size.
+struct StateMeasurement {
     accounts: u64,
     keys: usize,
     root: Stage,
-    /// Lookups of the root alone, in the database.
+    /// The number of database reads made while computing the roots.
     reads: u64,
     commit: Stage,
 }
 
-/// Fills the states, measures, and answers the figures as a table.
+/// Fills each state, runs the measurements and returns them as a table.
 pub(super) fn measure(options: &ComponentOptions) -> eyre::Result<String> {
     let directory = options.directory.as_deref();
-    let mut rows: Vec<Row> = Vec::new();
+    let mut rows: Vec<StateMeasurement> = Vec::new();
     for accounts in &options.accounts {
         let chain = BenchChain::new(directory, Vec::new())?;
         fill(&chain, *accounts)?;
         let chain = chain.reopen()?;
-        chain.storage.settle()?;
-        let mut random = Random { state: *accounts, accounts: *accounts, balance: 1 };
-        for _ in 0..WARMING_KEYS / USUAL_KEYS {
-            chain.storage.latest_view().update(&random.block(USUAL_KEYS))?;
+        chain.storage.flush_and_compact()?;
+        let mut random = BlockGenerator { state: *accounts, accounts: *accounts, balance: 1 };
+        for _ in 0..WARMING_KEYS / REFERENCE_KEYS {
+            chain.storage.latest_view().update(&random.block(REFERENCE_KEYS))?;
         }
         for keys in &options.keys {
-            let blocks = (options.blocks * USUAL_KEYS / keys).max(1);
+            let blocks = (options.blocks * REFERENCE_KEYS / keys).max(1);
             rows.push(measure_blocks(&chain, &mut random, *keys, blocks)?);
         }
     }
-    let bare = bare_syncs(directory, options.blocks)?;
-    Ok(format!("{}\n{}", print(&rows), super::stage::print(&[bare])))
+    let baseline = measure_raw_syncs(directory, options.blocks)?;
+    Ok(format!("{}\n{}", print(&rows), super::stage::print(&[baseline])))
 }
 
 /// Adds accounts `0..accounts` in large blocks, ascending by the hashes of their addresses.
@@ -56,7 +56,7 @@ fn fill(chain: &BenchChain, accounts: u64) -> eyre::Result<()> {
     let mut by_hash: Vec<_> = (0..accounts).map(|index| (keccak256(address(index)), index)).collect();
     by_hash.sort_unstable();
     let mut filled = 0;
-    // Nothing is drawn where standard error is no terminal.
+    // The progress bar is hidden if standard error is not a terminal.
     let progress = ProgressBar::new(accounts)
         .with_message("accounts filled")
         .with_style(ProgressStyle::with_template("{msg} [{bar:40}] {human_pos} of {human_len}, {eta} left")?);
@@ -71,9 +71,14 @@ fn fill(chain: &BenchChain, accounts: u64) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Roots of blocks that change existing accounts all over the state, then their commits.
-fn measure_blocks(chain: &BenchChain, random: &mut Random, keys: usize, blocks: usize) -> eyre::Result<Row> {
-    chain.storage.settle()?;
+/// Measures the state root of blocks that change random existing accounts, first alone and then with the commit.
+fn measure_blocks(
+    chain: &BenchChain,
+    random: &mut BlockGenerator,
+    keys: usize,
+    blocks: usize,
+) -> eyre::Result<StateMeasurement> {
+    chain.storage.flush_and_compact()?;
     let view = chain.storage.latest_view();
     let all: Vec<_> = (0..blocks).map(|_| random.block(keys)).collect();
     let (reads_before, _) = chain.storage.io_counts();
@@ -92,17 +97,17 @@ fn measure_blocks(chain: &BenchChain, random: &mut Random, keys: usize, blocks: 
         }
         Ok(chain.storage.sync()?)
     })?;
-    Ok(Row { accounts: random.accounts, keys, root, reads, commit })
+    Ok(StateMeasurement { accounts: random.accounts, keys, root, reads, commit })
 }
 
-/// Blocks that change accounts all over a state, the same in every run.
-struct Random {
+/// A deterministic generator of blocks that change random accounts.
+struct BlockGenerator {
     state: u64,
     accounts: u64,
     balance: u64,
 }
 
-impl Random {
+impl BlockGenerator {
     fn block(&mut self, keys: usize) -> StateChanges {
         self.balance += 1;
         let balance = self.balance;
@@ -129,12 +134,12 @@ fn address(index: u64) -> Address {
     Address::from_word(keccak256(index.to_be_bytes()))
 }
 
-/// Ratios are of a key, to the same number of keys a block in the first state.
-fn print(rows: &[Row]) -> String {
-    let cells = |row: &Row| {
+/// Formats the rows as a table. Ratios compare the cost per key with the same block size on the first state.
+fn print(rows: &[StateMeasurement]) -> String {
+    let cells = |row: &StateMeasurement| {
         let first = rows.iter().find(|first| first.keys == row.keys).unwrap_or(row);
         let per_key = |stage: &Stage| stage.cpu_s_per_unit() / row.keys as f64;
-        let ratio = |stage: fn(&Row) -> &Stage| per_key(stage(row)) / per_key(stage(first));
+        let ratio = |stage: fn(&StateMeasurement) -> &Stage| per_key(stage(row)) / per_key(stage(first));
         vec![
             row.accounts.to_string(),
             row.keys.to_string(),
@@ -167,15 +172,15 @@ fn print(rows: &[Row]) -> String {
     table(&head, &rows.iter().map(cells).collect::<Vec<_>>())
 }
 
-/// What the disk takes for the same number of writes, each synced.
-fn bare_syncs(directory: Option<&Path>, blocks: usize) -> eyre::Result<Stage> {
-    let folder = match directory {
+/// Measures the disk baseline, which is one synced write per block.
+fn measure_raw_syncs(directory: Option<&Path>, blocks: usize) -> eyre::Result<Stage> {
+    let temp_dir = match directory {
         Some(parent) => tempfile::TempDir::new_in(parent)?,
         None => tempfile::TempDir::new()?,
     };
-    let mut file = File::create(folder.path().join("bare"))?;
+    let mut file = File::create(temp_dir.path().join("bare"))?;
     let bytes = vec![7; SYNC_BYTES];
-    let (stage, ()) = Stage::run("bare write and sync of 100 kB", "block", blocks, || {
+    let (stage, ()) = Stage::run("raw write and sync of 100 kB", "block", blocks, || {
         for _ in 0..blocks {
             file.write_all(&bytes)?;
             file.sync_data()?;

@@ -1,24 +1,24 @@
-//! What a node has vouched for, and the check that it still stands.
+//! Records the data that a node has acknowledged, and checks that it survives a crash.
 use crate::harness::{Rpc, RpcFailure, parse_quantity};
 use alloy_primitives::B256;
 use rand::{rngs::StdRng, seq::IteratorRandom};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt};
 
-/// Calls in one batch of a check.
+/// The number of calls per JSON-RPC batch during a check.
 const BATCH: usize = 100;
-/// Characters of a value in a message.
-const BRIEF: usize = 300;
-/// How many older things a check looks at again.
+/// The maximum number of characters of a value in a message.
+const PREVIEW_CHARS: usize = 300;
+/// The number of items of each kind from earlier rounds that a check samples.
 const OLD_SAMPLE: usize = 300;
 
-/// Something acknowledged that is missing or different.
+/// A description of acknowledged data that is missing or has changed.
 #[derive(Debug, Clone)]
 pub struct Loss(String);
 
 impl Loss {
-    pub(super) fn new(what: String) -> Self {
-        Self(what)
+    pub(super) fn new(description: String) -> Self {
+        Self(description)
     }
 }
 
@@ -28,66 +28,67 @@ impl fmt::Display for Loss {
     }
 }
 
-/// Everything that a node has vouched for so far.
+/// The data that a node has acknowledged so far.
 #[derive(Debug, Default)]
 pub struct Acknowledged {
-    /// Hashes that the pool answered, with the round it was in.
+    /// The transactions that the pool accepted, with the round of each.
     transactions: BTreeMap<B256, usize>,
-    /// Served receipts by transaction.
+    /// The served receipts and their rounds, by transaction hash.
     receipts: BTreeMap<B256, (usize, Value)>,
-    /// Served blocks by number.
+    /// The served blocks and their rounds, by number.
     blocks: BTreeMap<u64, (usize, Value)>,
-    /// Highest `eth_blockNumber` that was answered.
+    /// The highest result of `eth_blockNumber`.
     head: u64,
     round: usize,
 }
 
 impl Acknowledged {
-    /// What follows belongs to this round.
-    pub fn begin_round(&mut self, round: usize) {
+    /// Assigns all subsequent records to `round`.
+    pub fn start_round(&mut self, round: usize) {
         self.round = round;
     }
 
-    /// The pool answered this hash.
+    /// Records that the pool accepted a transaction.
     pub fn transaction(&mut self, hash: B256) {
         self.transactions.insert(hash, self.round);
     }
 
-    /// This receipt was served.
+    /// Records a served receipt.
     pub fn receipt(&mut self, hash: B256, receipt: Value) {
         self.receipts.entry(hash).or_insert((self.round, receipt));
     }
 
-    /// This block was served.
+    /// Records a served block.
     pub fn block(&mut self, number: u64, block: Value) {
         self.blocks.entry(number).or_insert((self.round, block));
     }
 
-    /// This head number was served.
+    /// Records a served head number.
     pub fn head(&mut self, number: u64) {
         self.head = self.head.max(number);
     }
 
-    /// Hashes without a receipt so far.
+    /// Returns up to `limit` hashes of transactions whose receipt has not been served yet.
     pub fn without_receipt(&self, limit: usize) -> Vec<B256> {
         self.transactions.keys().filter(|hash| !self.receipts.contains_key(*hash)).take(limit).copied().collect()
     }
 
-    /// Transactions, receipts and blocks so far.
+    /// Returns the numbers of recorded transactions, receipts and blocks.
     pub fn counts(&self) -> (usize, usize, usize) {
         (self.transactions.len(), self.receipts.len(), self.blocks.len())
     }
 
-    /// Asks the restarted node for all of the last round and some of what is older (`everything`: for all of it).
+    /// Checks a restarted node against all records of the last round and a sample of the earlier ones. If `everything`
+    /// is set, checks all records.
     ///
     /// # Errors
-    /// The node stopped answering.
+    /// Returns an error if the node stops responding.
     pub async fn check(&self, rpc: &Rpc, everything: bool, rng: &mut StdRng) -> Result<Vec<Loss>, RpcFailure> {
         let mut losses = Vec::new();
         let head = rpc.call("eth_blockNumber", json!([])).await?;
         let head = parse_quantity(&head).map(|number| number.saturating_to::<u64>()).unwrap_or(0);
         if head < self.head {
-            losses.push(Loss::new(format!("the head was served as {} and is {head}", self.head)));
+            losses.push(Loss::new(format!("the head went back from {} to {head}", self.head)));
         }
         let select = |all: Vec<(B256, usize)>, rng: &mut StdRng| -> Vec<B256> {
             let (new, old): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, round)| *round == self.round);
@@ -103,53 +104,61 @@ impl Acknowledged {
         };
 
         let mut included = Vec::new();
-        for (hash, found) in ask(rpc, "eth_getTransactionByHash", &transactions, |hash| json!([hash])).await? {
+        for (hash, found) in query_all(rpc, "eth_getTransactionByHash", &transactions, |hash| json!([hash])).await? {
             match found {
-                Value::Null => losses.push(Loss::new(format!("transaction {hash} was acknowledged and is nowhere"))),
+                Value::Null => losses.push(Loss::new(format!("acknowledged transaction {hash} is missing"))),
                 found if !found["blockHash"].is_null() => included.push(hash),
                 _ => {}
             }
         }
-        for (hash, found) in ask(rpc, "eth_getTransactionReceipt", &included, |hash| json!([hash])).await? {
+        for (hash, found) in query_all(rpc, "eth_getTransactionReceipt", &included, |hash| json!([hash])).await? {
             if found.is_null() {
-                losses.push(Loss::new(format!("transaction {hash} is in a block and has no receipt")));
+                losses.push(Loss::new(format!("included transaction {hash} has no receipt")));
             }
         }
-        for (hash, found) in ask(rpc, "eth_getTransactionReceipt", &receipts, |hash| json!([hash])).await? {
+        for (hash, found) in query_all(rpc, "eth_getTransactionReceipt", &receipts, |hash| json!([hash])).await? {
             let served = &self.receipts[&hash].1;
             if found != *served {
-                losses.push(Loss::new(format!("the receipt of {hash} was {} and is {}", brief(served), brief(&found))));
+                losses.push(Loss::new(format!(
+                    "the receipt of {hash} changed from {} to {}",
+                    preview(served),
+                    preview(&found)
+                )));
             }
         }
         for (number, found) in
-            ask(rpc, "eth_getBlockByNumber", &blocks, |number| json!([format!("0x{number:x}"), false])).await?
+            query_all(rpc, "eth_getBlockByNumber", &blocks, |number| json!([format!("0x{number:x}"), false])).await?
         {
             let served = &self.blocks[&number].1;
             if found != *served {
-                losses.push(Loss::new(format!("block {number} was {} and is {}", brief(served), brief(&found))));
+                losses.push(Loss::new(format!(
+                    "block {number} changed from {} to {}",
+                    preview(served),
+                    preview(&found)
+                )));
             }
         }
         Ok(losses)
     }
 }
 
-/// The beginning of a value, for messages.
-fn brief(value: &Value) -> String {
-    value.to_string().chars().take(BRIEF).collect()
+/// Formats a value for a message, truncated to [`PREVIEW_CHARS`] characters.
+fn preview(value: &Value) -> String {
+    value.to_string().chars().take(PREVIEW_CHARS).collect()
 }
 
-/// Asks the same of many, in batches. An error of a single call counts as `null`: the thing is not served.
-async fn ask<K: Copy>(
+/// Calls `method` once per key, in batches. A call that returns an error yields `null`, because the item is not served.
+async fn query_all<K: Copy>(
     rpc: &Rpc,
     method: &str,
     keys: &[K],
     params: impl Fn(K) -> Value,
 ) -> Result<Vec<(K, Value)>, RpcFailure> {
-    let mut answers = Vec::with_capacity(keys.len());
+    let mut responses = Vec::with_capacity(keys.len());
     for keys in keys.chunks(BATCH) {
         let calls = keys.iter().map(|key| (method, params(*key))).collect();
         let results = rpc.batch(calls).await?;
-        answers.extend(keys.iter().copied().zip(results.into_iter().map(|result| result.unwrap_or(Value::Null))));
+        responses.extend(keys.iter().copied().zip(results.into_iter().map(|result| result.unwrap_or(Value::Null))));
     }
-    Ok(answers)
+    Ok(responses)
 }

@@ -1,4 +1,5 @@
-//! Load while waiting for the crash: transfers, tokens, fresh slots; and an observer that reads what comes of it.
+//! The load that runs until the crash. Senders submit transfers, token mints and storage writes, while an observer
+//! records what the node serves.
 use super::Acknowledged;
 use crate::harness::{
     DEV_CHAIN_ID, Fees, Rpc, RpcFailure, Token, dev_accounts, parse_quantity, sign_call, sign_deploy, sign_transfer,
@@ -11,14 +12,14 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Most transactions that a sender puts into one batch.
+/// The maximum number of transactions in a sender's batch.
 const BATCH_MAX: usize = 20;
-/// Receipts asked for at once.
+/// The number of receipts requested per batch.
 const RECEIPTS: usize = 50;
-/// Slots that one `fill` writes.
+/// The number of storage slots that one `fill` call writes.
 const FILL_SLOTS: u64 = 5;
 
-/// Addresses that the load uses: senders, the token, and recipients named by a number.
+/// The accounts that the load uses: the senders, the token contract, and numbered recipients.
 #[derive(Debug, Clone)]
 pub(super) struct Parties {
     pub(super) senders: Vec<PrivateKeySigner>,
@@ -26,12 +27,12 @@ pub(super) struct Parties {
 }
 
 impl Parties {
-    /// Recipient number `index`.
+    /// Returns the address of recipient number `index`.
     pub(super) fn recipient(index: u64) -> Address {
         Address::from_word(keccak256(index.to_be_bytes()))
     }
 
-    /// The senders are the development accounts; the first deploys the token unless it is there.
+    /// Uses the development accounts as senders, and deploys the token from the first one if it does not exist yet.
     pub(super) async fn prepare(rpc: &Rpc) -> eyre::Result<Self> {
         let senders = dev_accounts();
         let deployer = &senders[0];
@@ -46,46 +47,46 @@ impl Parties {
     }
 }
 
-/// Sends and observes until the node no longer answers.
+/// Runs the senders and the observer until the node stops responding.
 pub(super) async fn load_until_dead(rpc: Arc<Rpc>, parties: &Parties, record: &Arc<Mutex<Acknowledged>>, seed: u64) {
     let mut tasks = tokio::task::JoinSet::new();
     for (index, sender) in parties.senders.iter().enumerate() {
         let rng = StdRng::seed_from_u64(seed.wrapping_mul(1000).wrapping_add(index as u64));
         let sender =
-            Sender { rpc: rpc.clone(), signer: sender.clone(), token: parties.token, record: record.clone(), rng };
+            LoadSender { rpc: rpc.clone(), signer: sender.clone(), token: parties.token, record: record.clone(), rng };
         tasks.spawn(sender.run());
     }
     tasks.spawn(observe(rpc, record.clone()));
     while let Some(ended) = tasks.join_next().await {
         match ended {
-            Ok(Ok(())) | Ok(Err(Ended::Dead)) => {}
-            Ok(Err(Ended::Wrong(report))) => panic!("the load found the node wrong: {report:#}"),
-            Err(error) => panic!("a task of the load failed: {error}"),
+            Ok(Ok(())) | Ok(Err(LoadStop::Dead)) => {}
+            Ok(Err(LoadStop::InvalidResponse(report))) => panic!("the node returned an invalid response: {report:#}"),
+            Err(error) => panic!("a load task failed: {error}"),
         }
     }
 }
 
-/// Why a task of the load ended.
-enum Ended {
-    /// The node no longer answers.
+/// The reason why a load task stopped.
+enum LoadStop {
+    /// The node stopped responding.
     Dead,
-    /// The node answered something that it must not.
-    Wrong(eyre::Report),
+    /// The node returned an invalid response.
+    InvalidResponse(eyre::Report),
 }
 
-impl From<RpcFailure> for Ended {
+impl From<RpcFailure> for LoadStop {
     fn from(failure: RpcFailure) -> Self {
-        if failure.is_transport() { Self::Dead } else { Self::Wrong(failure.into()) }
+        if failure.is_transport() { Self::Dead } else { Self::InvalidResponse(failure.into()) }
     }
 }
 
-impl From<eyre::Report> for Ended {
+impl From<eyre::Report> for LoadStop {
     fn from(report: eyre::Report) -> Self {
-        Self::Wrong(report)
+        Self::InvalidResponse(report)
     }
 }
 
-struct Sender {
+struct LoadSender {
     rpc: Arc<Rpc>,
     signer: PrivateKeySigner,
     token: Address,
@@ -93,20 +94,22 @@ struct Sender {
     rng: StdRng,
 }
 
-impl Sender {
-    async fn run(mut self) -> Result<(), Ended> {
+impl LoadSender {
+    async fn run(mut self) -> Result<(), LoadStop> {
         let mut nonce = self.next_nonce().await?;
         loop {
-            // Sometimes one, sometimes a batch.
+            // Send either a single transaction or a batch.
             let count = if self.rng.random_bool(0.5) { 1 } else { self.rng.random_range(2..=BATCH_MAX) };
             let signed: Vec<(B256, Bytes)> = (0..count as u64).map(|i| self.sign(nonce + i)).collect();
             let calls = signed.iter().map(|(_, raw)| ("eth_sendRawTransaction", json!([raw]))).collect();
-            for ((hash, _), answer) in signed.iter().zip(self.rpc.batch(calls).await?) {
-                match answer {
-                    Ok(answered) if answered == json!(hash) => self.record.lock().transaction(*hash),
-                    Ok(other) => return Err(Ended::Wrong(eyre::eyre!("{hash} was answered with {other}"))),
-                    // The pool may refuse what is too much for one sender: go on from what it has.
-                    Err(RpcFailure::Refused { .. }) => {
+            for ((hash, _), response) in signed.iter().zip(self.rpc.batch(calls).await?) {
+                match response {
+                    Ok(returned) if returned == json!(hash) => self.record.lock().transaction(*hash),
+                    Ok(other) => {
+                        return Err(LoadStop::InvalidResponse(eyre::eyre!("expected hash {hash}, got {other}")));
+                    }
+                    // The pool may reject transactions above its per-sender limit. Resume from its pending nonce.
+                    Err(RpcFailure::Rejected { .. }) => {
                         nonce = self.next_nonce().await?;
                         break;
                     }
@@ -118,13 +121,14 @@ impl Sender {
         }
     }
 
-    async fn next_nonce(&self) -> Result<u64, Ended> {
+    async fn next_nonce(&self) -> Result<u64, LoadStop> {
         let count = self.rpc.call("eth_getTransactionCount", json!([self.signer.address(), "pending"])).await?;
         Ok(parse_quantity(&count)?.saturating_to())
     }
 
-    /// Lets the chain come near, so that the pool holds some transactions of this sender but never too many.
-    async fn wait_for(&mut self, nonce: u64) -> Result<(), Ended> {
+    /// Waits until the chain is close to `nonce`, so that the pool holds some of this sender's transactions but never
+    /// too many.
+    async fn wait_for(&mut self, nonce: u64) -> Result<(), LoadStop> {
         let slack = self.rng.random_range(0..2 * BATCH_MAX as u64);
         loop {
             let mined = self.rpc.call("eth_getTransactionCount", json!([self.signer.address(), "latest"])).await?;
@@ -152,15 +156,15 @@ impl Sender {
     }
 }
 
-/// Reads heads, blocks and receipts and records what was served.
-async fn observe(rpc: Arc<Rpc>, record: Arc<Mutex<Acknowledged>>) -> Result<(), Ended> {
+/// Polls heads, blocks and receipts, and records what the node serves.
+async fn observe(rpc: Arc<Rpc>, record: Arc<Mutex<Acknowledged>>) -> Result<(), LoadStop> {
     let mut last = None;
     loop {
         let head: u64 = parse_quantity(&rpc.call("eth_blockNumber", json!([])).await?)?.saturating_to();
         record.lock().head(head);
         if last != Some(head) {
             let block = rpc.call("eth_getBlockByNumber", json!([format!("0x{head:x}"), false])).await?;
-            block.as_object().wrap_err_with(|| format!("the head {head} was served and is no block: {block}"))?;
+            block.as_object().wrap_err_with(|| format!("head block {head} is not available: {block}"))?;
             record.lock().block(head, block);
             last = Some(head);
         }

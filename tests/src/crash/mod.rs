@@ -1,14 +1,16 @@
-//! What was acknowledged is never missing: the node is killed at random under load, again and again on one data directory.
+//! Checks that acknowledged data survives crashes. A node under load is repeatedly killed at random times and restarted
+//! on the same data directory.
 //!
 //! ```text
-//!   senders (one an account) ──► node ◄── observer (heads, blocks, receipts)
-//!        └──────────► Acknowledged ◄─────────┘          what the node has vouched for
-//!                          │
-//!   kill -9 or power loss, restart ──► check: all of it still there, and the same
+//!   senders (one per account) ──► node ◄── observer (heads, blocks, receipts)
+//!        └───────────► Acknowledged ◄─────────┘
+//!                           │
+//!   SIGKILL or power loss, restart ──► check that everything is present and unchanged
 //! ```
 //!
-//! Acknowledged is a transaction whose hash the pool answered, and any head number, block or receipt that was served.
-//! After each restart the state root of the head is verified by proofs, with alloy's verifier and not with our own trie.
+//! A transaction is acknowledged once the pool has returned its hash. A head number, block or receipt is acknowledged
+//! once it has been served. After each restart, the head's state root is checked with Merkle proofs, using alloy's
+//! verifier rather than Pervade's own trie.
 mod acknowledged;
 mod load;
 mod proofs;

@@ -1,4 +1,4 @@
-//! The state root of the head, re-verified: every account that the load knows, proven against the header.
+//! Verifies the accounts that the load uses against the state root of the head block.
 use super::{Loss, load::Parties};
 use crate::harness::{Proof, Rpc, Token, parse_quantity};
 use alloy_primitives::{Address, B256};
@@ -6,14 +6,14 @@ use eyre::ContextCompat;
 use rand::{Rng, rngs::StdRng};
 use serde_json::json;
 
-/// Recipients that a check proves.
+/// The number of recipients that one check verifies.
 const RECIPIENTS: usize = 40;
 
-/// Proves senders, the token with some slots, and some recipients against the head's state root, and compares the
-/// proven values with those of the plain queries.
+/// Verifies proofs of the senders, some token slots and some recipients against the head's state root. Compares the
+/// proven values with the results of plain queries.
 ///
 /// # Errors
-/// The node does not answer, or not in the form of the standard.
+/// Returns an error if the node does not respond or a response is malformed.
 pub(super) async fn check_state_root(rpc: &Rpc, parties: &Parties, rng: &mut StdRng) -> eyre::Result<Vec<Loss>> {
     let mut losses = Vec::new();
     let block = rpc.call("eth_getBlockByNumber", json!(["latest", false])).await?;
@@ -24,15 +24,17 @@ pub(super) async fn check_state_root(rpc: &Rpc, parties: &Parties, rng: &mut Std
     let senders = parties.senders.iter().map(|sender| sender.address());
     for address in senders.chain([parties.token]).chain(recipients) {
         let slots = if address == parties.token { slots.as_slice() } else { &[] };
-        let proof = Proof::ask(rpc, address, slots, &block["number"]).await?;
+        let proof = Proof::fetch(rpc, address, slots, &block["number"]).await?;
         if let Err(error) = proof.verify(root, address, slots) {
-            losses.push(Loss::new(format!("block {number}: the proof of {address} does not lead to {root}: {error}")));
+            losses
+                .push(Loss::new(format!("block {number}: the proof of {address} does not match root {root}: {error}")));
         }
         let balance = parse_quantity(&rpc.call("eth_getBalance", json!([address, number])).await?)?;
         let nonce = parse_quantity(&rpc.call("eth_getTransactionCount", json!([address, number])).await?)?;
         if (balance, nonce) != (proof.balance, proof.nonce) {
             losses.push(Loss::new(format!(
-                "block {number}: {address} is proven with {} wei and nonce {}, and served with {balance} and {nonce}",
+                "block {number}: {address} has proven balance {} and nonce {}, but the node served {balance} \
+                 and {nonce}",
                 proof.balance, proof.nonce
             )));
         }
@@ -40,7 +42,7 @@ pub(super) async fn check_state_root(rpc: &Rpc, parties: &Parties, rng: &mut Std
             let value = rpc.call("eth_getStorageAt", json!([address, slot, number])).await?;
             if parse_quantity(&value)? != proven.value {
                 losses.push(Loss::new(format!(
-                    "block {number}: slot {slot} is proven {} and served {value}",
+                    "block {number}: slot {slot} has proven value {}, but the node served {value}",
                     proven.value
                 )));
             }

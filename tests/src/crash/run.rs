@@ -1,8 +1,8 @@
-//! Rounds of start, check, load, crash.
+//! Runs the crash rounds. Each round starts the node, checks its data, applies load and crashes it.
 use super::{Acknowledged, Loss, load, proofs};
 use crate::{
     harness::{NodeOptions, RunningNode, run_command},
-    powerloss::{Shim, Watch, build_shim, lose_power},
+    powerloss::{FileRecording, Shim, build_shim, lose_power},
 };
 use eyre::{WrapErr, ensure};
 use parking_lot::Mutex;
@@ -13,74 +13,74 @@ use std::{
     time::Duration,
 };
 
-/// Shortest and longest load before a crash, milliseconds.
+/// The range of the load duration before a crash, in milliseconds.
 const LOAD_MS: std::ops::Range<u64> = 20..1500;
-/// One crash in this many comes while the node still starts.
+/// On average, one in this many crashes happens during startup.
 const CRASH_AT_START_ONE_IN: u32 = 5;
-/// Longest start before such a crash, milliseconds.
+/// The maximum delay of a crash during startup, in milliseconds.
 const START_MS_MAX: u64 = 400;
 
-/// How the node dies.
+/// The way in which the node crashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CrashKind {
-    /// `kill -9`: the operating system lives on.
+    /// The process is killed with SIGKILL, and the operating system keeps running.
     Kill,
-    /// What was not synced is lost or torn. `ignore_syncs_of`: a pattern of files in the data directory (`db/*.log`) whose
-    /// syncs do not count, as if the code did not ask for them; then the run must report losses.
+    /// The machine loses power, so unsynced writes are dropped or torn.
     PowerLoss {
-        /// See above.
+        /// A pattern of files in the data directory, such as `db/*.log`, whose syncs are ignored. This simulates a
+        /// missing sync in the node, which the run is expected to detect.
         ignore_syncs_of: Option<String>,
     },
 }
 
-/// A series of crashes of one data directory.
+/// The configuration of a series of crashes on one data directory.
 #[derive(Debug, Clone)]
 pub struct CrashRun {
-    /// How the node dies.
+    /// The way in which the node crashes.
     pub kind: CrashKind,
-    /// How often.
+    /// The number of crashes.
     pub rounds: usize,
-    /// Decides load, moments and damage.
+    /// The random seed for the load, the crash times and the corruption.
     pub seed: u64,
-    /// Prints a line a round.
+    /// Whether to print a line for each round.
     pub verbose: bool,
 }
 
-/// What a series showed.
+/// The results of a series of crashes.
 #[derive(Debug, Default)]
 pub struct CrashReport {
-    /// Crashes.
+    /// The number of crashes.
     pub rounds: usize,
-    /// Crashes while the node was starting.
+    /// The number of crashes during startup.
     pub at_start: usize,
-    /// Acknowledged transactions, receipts, blocks.
+    /// The numbers of acknowledged transactions, receipts and blocks.
     pub acknowledged: (usize, usize, usize),
-    /// From process start to the first answer, each restart after a crash.
+    /// The time from process start to the first response, for each restart after a crash.
     pub starts: Vec<Duration>,
-    /// Files and names that power losses changed.
-    pub damaged: usize,
-    /// Losses; empty is what should be.
+    /// The number of files and directory entries that power losses changed.
+    pub corrupted: usize,
+    /// The detected losses. The run passed if this is empty.
     pub losses: Vec<Loss>,
 }
 
 impl CrashReport {
-    /// Longest restart.
+    /// Returns the longest restart time.
     pub fn slowest_start(&self) -> Duration {
         self.starts.iter().max().copied().unwrap_or_default()
     }
 
-    /// One line.
+    /// Returns a one-line summary.
     pub fn summary(&self) -> String {
         let (transactions, receipts, blocks) = self.acknowledged;
         let mut starts = self.starts.clone();
         starts.sort();
         let median = starts.get(starts.len() / 2).copied().unwrap_or_default();
         format!(
-            "{} crashes ({} at start, {} files or names damaged), acknowledged {transactions} transactions, {receipts} \
+            "{} crashes ({} at start, {} files or entries corrupted), acknowledged {transactions} transactions, {receipts} \
              receipts, {blocks} blocks; {} losses; restart median {} ms, slowest {} ms",
             self.rounds,
             self.at_start,
-            self.damaged,
+            self.corrupted,
             self.losses.len(),
             median.as_millis(),
             self.slowest_start().as_millis()
@@ -89,18 +89,24 @@ impl CrashReport {
 }
 
 impl CrashRun {
-    /// Runs on a new data directory in `folder`. Ends at the first round with losses.
+    /// Runs the series on a new data directory in `dir`, stopping at the first round with losses.
     ///
     /// # Errors
-    /// The machinery failed. A node that does not start again is a loss, not an error.
-    pub async fn run(&self, folder: &Path) -> eyre::Result<CrashReport> {
-        let datadir = folder.join("data");
+    /// Returns an error if the harness fails. A node that fails to restart is reported as a loss instead.
+    pub async fn run(&self, dir: &Path) -> eyre::Result<CrashReport> {
+        let datadir = dir.join("data");
         let shim = match self.kind {
             CrashKind::Kill => None,
             CrashKind::PowerLoss { .. } => Some(build_shim()?),
         };
-        let mut series =
-            Series { run: self, shim, datadir, record: Arc::default(), report: CrashReport::default(), parties: None };
+        let mut series = CrashSeries {
+            run: self,
+            shim,
+            datadir,
+            record: Arc::default(),
+            report: CrashReport::default(),
+            parties: None,
+        };
         for round in 0..self.rounds {
             series.round(round).await.wrap_err_with(|| format!("round {round}, seed {}", self.seed))?;
             if !series.report.losses.is_empty() {
@@ -115,7 +121,7 @@ impl CrashRun {
     }
 }
 
-struct Series<'a> {
+struct CrashSeries<'a> {
     run: &'a CrashRun,
     shim: Option<Shim>,
     datadir: PathBuf,
@@ -124,12 +130,12 @@ struct Series<'a> {
     parties: Option<load::Parties>,
 }
 
-impl Series<'_> {
+impl CrashSeries<'_> {
     async fn round(&mut self, round: usize) -> eyre::Result<()> {
         let seed = self.run.seed.wrapping_mul(1_000_003).wrapping_add(round as u64);
         let rng = &mut StdRng::seed_from_u64(seed);
         let watch = match &self.shim {
-            Some(_) => Some(Watch::new(&self.datadir, &self.datadir.with_extension("side"))?),
+            Some(_) => Some(FileRecording::new(&self.datadir, &self.datadir.with_extension("side"))?),
             None => None,
         };
         let options = self.options(watch.as_ref());
@@ -141,17 +147,17 @@ impl Series<'_> {
         }
         self.report.rounds += 1;
         if let Some(watch) = watch {
-            let damage = lose_power(watch, seed)?;
-            self.report.damaged += damage.lines.len();
+            let corruption = lose_power(watch, seed)?;
+            self.report.corrupted += corruption.lines.len();
             if self.run.verbose {
-                println!("  {} events, {} syncs", damage.events, damage.syncs);
-                damage.lines.iter().for_each(|line| println!("  {line}"));
+                println!("  {} events, {} syncs", corruption.events, corruption.syncs);
+                corruption.lines.iter().for_each(|line| println!("  {line}"));
             }
         }
         Ok(())
     }
 
-    fn options(&self, watch: Option<&Watch>) -> NodeOptions {
+    fn options(&self, watch: Option<&FileRecording>) -> NodeOptions {
         let mut options = NodeOptions::dev(&self.datadir);
         if let (Some(watch), Some(shim), CrashKind::PowerLoss { ignore_syncs_of }) = (watch, &self.shim, &self.run.kind)
         {
@@ -162,7 +168,7 @@ impl Series<'_> {
         options
     }
 
-    /// Starts the node. One that refuses what a crash left has lost everything.
+    /// Starts the node. Failing to start after a crash is recorded as a loss.
     async fn start(&mut self, options: &NodeOptions, after_crash: bool) -> eyre::Result<Option<RunningNode>> {
         match RunningNode::start(options).await {
             Ok(node) => {
@@ -172,7 +178,7 @@ impl Series<'_> {
                 Ok(Some(node))
             }
             Err(error) if after_crash => {
-                self.report.losses.push(Loss::new(format!("it does not start again: {error:#}")));
+                self.report.losses.push(Loss::new(format!("the node failed to restart: {error:#}")));
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -184,13 +190,14 @@ impl Series<'_> {
         let starting = RunningNode::start(options);
         // Dropping the future kills the process.
         if let Ok(Err(error)) = tokio::time::timeout(moment, starting).await {
-            self.report.losses.push(Loss::new(format!("it does not start again: {error:#}")));
+            self.report.losses.push(Loss::new(format!("the node failed to restart: {error:#}")));
         }
         self.report.at_start += 1;
         Ok(())
     }
 
-    /// Starts, checks what was acknowledged before, loads and kills. False if there was nothing left to kill.
+    /// Starts the node, checks the acknowledged data, applies load and kills the node. Returns `false` if a loss ended
+    /// the round early.
     async fn crash_under_load(
         &mut self,
         options: &NodeOptions,
@@ -206,12 +213,12 @@ impl Series<'_> {
             Some(parties) => parties.clone(),
             None => self.parties.insert(load::Parties::prepare(&node.rpc).await?).clone(),
         };
-        self.record.lock().begin_round(round);
+        self.record.lock().start_round(round);
         let rpc = Arc::new(crate::harness::Rpc::new(node.rpc.url()));
         let record = self.record.clone();
         let working = tokio::spawn(async move { load::load_until_dead(rpc, &parties, &record, seed).await });
         tokio::time::sleep(Duration::from_millis(rng.random_range(LOAD_MS))).await;
-        // The first crash comes when there is something to lose; later ones as early as they like.
+        // Delay the first crash until there is a receipt to lose. Later crashes can happen at any time.
         while round == 0 && self.record.lock().counts().1 == 0 && !working.is_finished() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -227,12 +234,13 @@ impl Series<'_> {
         Ok(true)
     }
 
-    /// True if nothing is lost.
+    /// Checks the acknowledged data and the state root. Returns `true` if nothing was lost.
     async fn check(&mut self, node: &RunningNode, everything: bool, rng: &mut StdRng) -> eyre::Result<bool> {
         let record = std::mem::take(&mut *self.record.lock());
         let result = record.check(&node.rpc, everything, rng).await;
         *self.record.lock() = record;
-        let mut losses = result.wrap_err_with(|| format!("the node died after its start:\n{}", node.log_tail()))?;
+        let mut losses =
+            result.wrap_err_with(|| format!("the node stopped responding after startup:\n{}", node.log_tail()))?;
         if let Some(parties) = &self.parties {
             losses.extend(proofs::check_state_root(&node.rpc, parties, rng).await?);
         }
@@ -240,7 +248,7 @@ impl Series<'_> {
         Ok(self.report.losses.is_empty())
     }
 
-    /// One more start, all that was ever acknowledged, an orderly stop, and the database's own check.
+    /// Restarts the node, checks all acknowledged data, stops the node cleanly and runs `pervade datadir check`.
     async fn last_check(&mut self) -> eyre::Result<()> {
         let rng = &mut StdRng::seed_from_u64(self.run.seed);
         let Some(node) = self.start(&NodeOptions::dev(&self.datadir), true).await? else { return Ok(()) };
@@ -248,10 +256,11 @@ impl Series<'_> {
             return Ok(());
         }
         let status = node.stop().await?;
-        ensure!(status.success(), "the node ended with {status} on SIGTERM");
-        let checked = run_command(["db".as_ref(), "check".as_ref(), "--datadir".as_ref(), self.datadir.as_os_str()])?;
+        ensure!(status.success(), "the node exited with {status} on SIGTERM");
+        let checked =
+            run_command(["datadir".as_ref(), "check".as_ref(), "--datadir".as_ref(), self.datadir.as_os_str()])?;
         if !checked.status.success() {
-            self.report.losses.push(Loss::new(format!("db check: {}{}", checked.stdout, checked.stderr)));
+            self.report.losses.push(Loss::new(format!("datadir check: {}{}", checked.stdout, checked.stderr)));
         }
         Ok(())
     }

@@ -1,15 +1,16 @@
-//! Runner of Ethereum's conformance tests (ethereum/tests and execution-spec-tests fixtures).
+//! Runs the Ethereum conformance tests (the fixtures of ethereum/tests and execution-spec-tests).
+//!
+//! The kind of each test is detected from its fields and determines which code it exercises:
 //!
 //! ```text
-//! files --> kind by content --> blockchain: chainspec, RLP, validate_block, execute_block, storage (commit, unwind)
-//!                               state:      chainspec, storage, BlockExecutor, StateView::update
-//!                               trie:       storage's trie
-//!                               RLP:        alloy_rlp, strictly
-//!                               transaction: decoding and check_transaction
+//! blockchain   chainspec, RLP, validate_block, execute_block, storage (commit, unwind)
+//! state        chainspec, storage, BlockExecutor, StateView::update
+//! trie         the storage crate's trie
+//! RLP          strict decoding with alloy_rlp
+//! transaction  decoding and check_transaction
 //! ```
 //!
-//! A test passes if the product does what the test says; nothing is special-cased by test name. Tests are skipped by
-//! category only, and each category is counted.
+//! No test is special-cased by name. Tests are skipped only by category, and the report counts each category.
 mod blockchain;
 mod json;
 mod network;
@@ -20,7 +21,7 @@ mod store;
 mod transaction;
 mod trie;
 
-pub use report::Report;
+pub use report::EfReport;
 
 use eyre::WrapErr;
 use serde_json::Value;
@@ -35,23 +36,23 @@ use std::{
     thread,
 };
 
-/// How to run.
+/// The options of a test run.
 #[derive(Debug, Clone, Default)]
-pub struct Options {
-    /// Only tests whose file or name contains this text.
+pub struct EfOptions {
+    /// If set, only tests whose path or name contains this string are run.
     pub filter: Option<String>,
-    /// Files that run at a time.
+    /// The number of files that are run in parallel.
     pub threads: usize,
-    /// Print tests that pass.
+    /// Whether to print the tests that pass.
     pub verbose: bool,
 }
 
-/// Why a test did not pass.
+/// The reason why a test did not pass.
 #[derive(Debug)]
 pub enum Verdict {
-    /// Of a category that is not for this version.
+    /// The test was skipped because it belongs to this category.
     Skipped(&'static str),
-    /// With the cause.
+    /// The test failed with this cause.
     Failed(String),
 }
 
@@ -61,23 +62,24 @@ impl<E: std::error::Error> From<E> for Verdict {
     }
 }
 
-/// Skipped: rules that come after Osaka.
+/// The skip category for tests of forks after Osaka.
 pub const LATER_FORK: &str = "fork later than Osaka";
-/// Skipped: JSON without any known kind of test in it, or no JSON at all.
-pub const NO_TEST: &str = "file that is no test";
+/// The skip category for files that are not valid JSON or contain no known kind of test.
+pub const NO_TEST: &str = "not a test file";
 
-/// Runs all tests below `paths`.
+/// Runs all tests in the given files and directories.
 ///
 /// # Errors
-/// A path that cannot be read.
-pub fn run(paths: &[PathBuf], options: &Options) -> eyre::Result<Report> {
+///
+/// Returns an error if a path cannot be read.
+pub fn run(paths: &[PathBuf], options: &EfOptions) -> eyre::Result<EfReport> {
     let mut files = Vec::new();
     for path in paths {
         collect(path, &mut files).wrap_err_with(|| format!("cannot read {}", path.display()))?;
     }
     files.sort();
     let next = AtomicUsize::new(0);
-    let report = Mutex::new(Report::default());
+    let report = Mutex::new(EfReport::default());
     thread::scope(|scope| {
         for _ in 0..options.threads.max(1) {
             scope.spawn(|| {
@@ -103,11 +105,11 @@ fn collect(path: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     Ok(())
 }
 
-fn run_file(file: &Path, options: &Options, report: &Mutex<Report>) {
-    let place = file.display().to_string();
+fn run_file(file: &Path, options: &EfOptions, report: &Mutex<EfReport>) {
+    let path = file.display().to_string();
     let record = |name: &str, result: Result<(), Verdict>| {
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
-        report.record(&place, name, result, options.verbose);
+        report.record(&path, name, result, options.verbose);
     };
     let text = match fs::read(file) {
         Ok(text) => text,
@@ -119,33 +121,33 @@ fn run_file(file: &Path, options: &Options, report: &Mutex<Report>) {
     };
     drop(text);
     let secure = file.file_name().is_some_and(|name| name.to_string_lossy().to_lowercase().contains("secure"));
-    let mut kinds = 0usize;
+    let mut recognized = 0usize;
     for (name, test) in &tests {
-        let Some(kind) = Kind::of(test) else { continue };
-        kinds += 1;
-        if options.filter.as_ref().is_some_and(|text| !place.contains(text) && !name.contains(text)) {
+        let Some(kind) = FixtureKind::detect(test) else { continue };
+        recognized += 1;
+        if options.filter.as_ref().is_some_and(|text| !path.contains(text) && !name.contains(text)) {
             continue;
         }
         let run = AssertUnwindSafe(|| match kind {
-            Kind::Blockchain => vec![(name.clone(), blockchain::run(test))],
-            Kind::State => state::run(name, test),
-            Kind::Transaction => transaction::run(name, test),
-            Kind::Trie => vec![(name.clone(), trie::run(test, secure))],
-            Kind::TrieOrder => vec![(name.clone(), trie::run_order(test))],
-            Kind::Rlp => vec![(name.clone(), rlp::run(test))],
+            FixtureKind::Blockchain => vec![(name.clone(), blockchain::run(test))],
+            FixtureKind::State => state::run(name, test),
+            FixtureKind::Transaction => transaction::run(name, test),
+            FixtureKind::Trie => vec![(name.clone(), trie::run(test, secure))],
+            FixtureKind::TrieOrder => vec![(name.clone(), trie::run_order(test))],
+            FixtureKind::Rlp => vec![(name.clone(), rlp::run(test))],
         });
         match catch_unwind(run) {
             Ok(results) => results.into_iter().for_each(|(name, result)| record(&name, result)),
             Err(_) => record(name, Err(Verdict::Failed("panicked".into()))),
         }
     }
-    if kinds == 0 {
+    if recognized == 0 {
         record("", Err(Verdict::Skipped(NO_TEST)));
     }
 }
 
-/// What a test is, told by its fields.
-enum Kind {
+/// The kind of a test, detected from its fields.
+enum FixtureKind {
     Blockchain,
     State,
     Transaction,
@@ -154,8 +156,8 @@ enum Kind {
     Rlp,
 }
 
-impl Kind {
-    fn of(test: &Value) -> Option<Self> {
+impl FixtureKind {
+    fn detect(test: &Value) -> Option<Self> {
         let test = test.as_object()?;
         let has = |field: &str| test.contains_key(field);
         Some(match () {

@@ -1,8 +1,8 @@
-//! Names of networks in the tests, as `config` of a genesis file.
+//! Converts the network names used by the tests into the `config` of a genesis file.
 use super::{LATER_FORK, Verdict, json};
 use serde_json::{Map, Value, json};
 
-/// A fork of the tests: its names and the fields of `config` that switch it on.
+/// A fork's names in the tests and the `config` fields that activate it.
 struct Fork {
     names: &'static [&'static str],
     fields: &'static [&'static str],
@@ -12,7 +12,7 @@ const fn fork(names: &'static [&'static str], fields: &'static [&'static str]) -
     Fork { names, fields }
 }
 
-/// In order. Fields that end in `Time` are times; Paris is switched on by total difficulty.
+/// The forks in activation order. Fields that end in `Time` are timestamps. Paris is activated by total difficulty.
 const FORKS: &[Fork] = &[
     fork(&["Frontier"], &[]),
     fork(&["Homestead"], &["homesteadBlock"]),
@@ -38,21 +38,21 @@ const FORKS: &[Fork] = &[
     fork(&["BPO4"], &["bpo4Time"]),
     fork(&["BPO5"], &["bpo5Time"]),
 ];
-/// Position of Paris in [`FORKS`].
+/// The index of Paris in [`FORKS`].
 const PARIS: usize = 13;
-/// Position of Constantinople, which without its successor is a fork of its own.
+/// The index of Constantinople, which has distinct rules only if Petersburg is disabled.
 const CONSTANTINOPLE: usize = 5;
-/// The DAO fork is no step of that ladder: only networks that name it have it.
+/// The name of the DAO fork. It is not in [`FORKS`] because only networks that name it activate it.
 const DAO: &str = "Dao";
-/// Forks after Osaka.
+/// The forks after Osaka.
 const LATER: &[&str] = &["Amsterdam", "Bogota", "Verkle", "EIP7692", "CancunEIP7692"];
 
-/// Whether blocks of this network are proof-of-stake blocks from the first on.
+/// Returns whether the network uses proof of stake from genesis.
 pub(super) fn is_merged(network: &str) -> Result<bool, Verdict> {
     Ok(position(network.split_once("To").map_or(network, |(from, _)| from))? >= PARIS)
 }
 
-/// `config` of a genesis file for a network like `Cancun`, `BerlinToLondonAt5` or `ParisToShanghaiAtTime15k`.
+/// Returns the genesis `config` for a network such as `Cancun`, `BerlinToLondonAt5` or `ParisToShanghaiAtTime15k`.
 pub(super) fn config(network: &str, settings: &Value) -> Result<Value, Verdict> {
     let mut config = Map::new();
     let chain_id = json::number_field(settings, "chainid")?.map_or(1, |id| id.saturating_to::<u64>());
@@ -60,7 +60,8 @@ pub(super) fn config(network: &str, settings: &Value) -> Result<Value, Verdict> 
     match network.split_once("To") {
         None => activate(&mut config, 0..=position(network)?, 0),
         Some((from, rest)) => {
-            let (to, at) = rest.split_once("At").ok_or_else(|| Verdict::Failed(format!("network {network}?")))?;
+            let (to, at) =
+                rest.split_once("At").ok_or_else(|| Verdict::Failed(format!("invalid network name {network}")))?;
             let from = position(from)?;
             activate(&mut config, 0..=from, 0);
             if to == DAO {
@@ -121,7 +122,7 @@ fn position(name: &str) -> Result<usize, Verdict> {
     found.ok_or_else(|| Verdict::Failed(format!("unknown network {name}")))
 }
 
-/// `15k` is fifteen thousand.
+/// Parses a decimal number with an optional `k` suffix for thousands.
 fn decimal(text: &str) -> Result<u64, Verdict> {
     match text.strip_suffix('k') {
         Some(thousands) => Ok(thousands.parse::<u64>()?.saturating_mul(1000)),
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transition_switches_the_forks_between_its_ends() {
+    fn transition_activates_intermediate_forks() {
         let config = fields("BerlinToLondonAt5");
         assert_eq!((&config["berlinBlock"], &config["londonBlock"]), (&0.into(), &5.into()));
         assert_eq!(fields("ParisToShanghaiAtTime15k")["shanghaiTime"], 15_000);

@@ -1,20 +1,20 @@
-//! [`Report`]: counts, and failures as they happen.
+//! Counts test results and prints failures as they occur.
 use super::Verdict;
 use std::{collections::BTreeMap, fmt};
 
-/// Totals of a run.
+/// The totals of a test run.
 #[derive(Debug, Default)]
-pub struct Report {
-    /// Tests that passed.
+pub struct EfReport {
+    /// The number of tests that passed.
     pub passed: usize,
-    /// Tests that failed.
+    /// The number of tests that failed.
     pub failed: usize,
-    /// Tests that were skipped, by category.
+    /// The skipped tests, grouped by category.
     pub skipped: BTreeMap<&'static str, Vec<String>>,
 }
 
-impl Report {
-    /// Counts a result and prints it if it is worth it.
+impl EfReport {
+    /// Records a result. Failures are always printed, and passes only if `verbose` is set.
     pub(super) fn record(&mut self, file: &str, name: &str, result: Result<(), Verdict>, verbose: bool) {
         match result {
             Ok(()) => {
@@ -28,19 +28,19 @@ impl Report {
                 println!("FAILED  {file} {name}\n        {cause}");
             }
             Err(Verdict::Skipped(category)) => {
-                let place = if name.is_empty() { file.to_owned() } else { format!("{file} {name}") };
-                self.skipped.entry(category).or_default().push(place);
+                let label = if name.is_empty() { file.to_owned() } else { format!("{file} {name}") };
+                self.skipped.entry(category).or_default().push(label);
             }
         }
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for EfReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (category, places) in &self.skipped {
-            writeln!(f, "skipped, {category}: {}", places.len())?;
-            for place in places {
-                writeln!(f, "        {place}")?;
+        for (category, labels) in &self.skipped {
+            writeln!(f, "skipped, {category}: {}", labels.len())?;
+            for label in labels {
+                writeln!(f, "        {label}")?;
             }
         }
         let skipped: usize = self.skipped.values().map(Vec::len).sum();

@@ -1,4 +1,4 @@
-//! RLP tests: values and their only encoding, and bytes that encode nothing.
+//! Runs RLP tests, which check canonical encodings and the rejection of invalid ones.
 use super::{
     Verdict,
     json::{self, failed},
@@ -7,18 +7,18 @@ use alloy_primitives::Uint;
 use alloy_rlp::{Encodable, Header, PayloadView};
 use serde_json::Value;
 
-/// Runs one test.
+/// Runs one RLP test.
 pub(super) fn run(test: &Value) -> Result<(), Verdict> {
     let bytes = json::bytes(json::text(test, "out")?)?;
     let decoded = decode(&bytes);
     match test["in"].as_str() {
         Some("INVALID") => match decoded {
-            Ok(_) => failed("the bytes decode, must be invalid"),
+            Ok(_) => failed("an invalid encoding was accepted"),
             Err(_) => Ok(()),
         },
         Some("VALID") => Ok(decoded.map(|_| ())?),
         _ => {
-            let item = Item::from_json(&test["in"])?;
+            let item = RlpItem::from_json(&test["in"])?;
             if alloy_rlp::encode(&item) != bytes {
                 return failed("the encoding differs");
             }
@@ -30,15 +30,15 @@ pub(super) fn run(test: &Value) -> Result<(), Verdict> {
     }
 }
 
-/// Any RLP value.
+/// An arbitrary RLP value.
 #[derive(Debug, PartialEq, Eq)]
-enum Item {
+enum RlpItem {
     String(Vec<u8>),
-    List(Vec<Item>),
+    List(Vec<RlpItem>),
 }
 
-impl Item {
-    /// Strings, numbers (`#` begins one in decimal) and lists of them.
+impl RlpItem {
+    /// Converts a JSON string, number or list. A string that starts with `#` is a decimal number.
     fn from_json(value: &Value) -> Result<Self, Verdict> {
         match value {
             Value::Array(items) => Ok(Self::List(items.iter().map(Self::from_json).collect::<Result<_, _>>()?)),
@@ -47,17 +47,17 @@ impl Item {
                 None => Ok(Self::String(text.as_bytes().to_vec())),
             },
             Value::Number(number) => Self::number(&number.to_string()),
-            other => failed(format!("{other} is no RLP value")),
+            other => failed(format!("{other} is not an RLP value")),
         }
     }
 
-    /// RLP knows no limit of numbers; the tests stay far below this one.
+    /// Encodes a decimal number. RLP numbers are unbounded, but 1,024 bits are enough for the tests.
     fn number(digits: &str) -> Result<Self, Verdict> {
         Ok(Self::String(Uint::<1024, 16>::from_str_radix(digits, 10)?.to_be_bytes_trimmed_vec()))
     }
 }
 
-impl Encodable for Item {
+impl Encodable for RlpItem {
     fn encode(&self, out: &mut dyn alloy_rlp::BufMut) {
         match self {
             Self::String(bytes) => bytes.as_slice().encode(out),
@@ -79,15 +79,15 @@ impl Encodable for Item {
     }
 }
 
-/// One value and nothing after it.
-fn decode(mut bytes: &[u8]) -> alloy_rlp::Result<Item> {
+/// Decodes exactly one value, rejecting trailing bytes.
+fn decode(mut bytes: &[u8]) -> alloy_rlp::Result<RlpItem> {
     let item = decode_item(&mut bytes)?;
     if bytes.is_empty() { Ok(item) } else { Err(alloy_rlp::Error::UnexpectedLength) }
 }
 
-fn decode_item(bytes: &mut &[u8]) -> alloy_rlp::Result<Item> {
+fn decode_item(bytes: &mut &[u8]) -> alloy_rlp::Result<RlpItem> {
     Ok(match Header::decode_raw(bytes)? {
-        PayloadView::String(payload) => Item::String(payload.to_vec()),
-        PayloadView::List(items) => Item::List(items.into_iter().map(decode).collect::<Result<_, _>>()?),
+        PayloadView::String(payload) => RlpItem::String(payload.to_vec()),
+        PayloadView::List(items) => RlpItem::List(items.into_iter().map(decode).collect::<Result<_, _>>()?),
     })
 }

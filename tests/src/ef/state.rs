@@ -1,4 +1,5 @@
-//! State tests: one transaction in one block on a given state, for each fork and choice of data, gas and value.
+//! Runs state tests. Each executes one transaction on a given state, for every fork and combination of data, gas and
+//! value.
 use super::{
     LATER_FORK, Verdict,
     json::{self, failed},
@@ -21,7 +22,7 @@ pub(super) fn run(name: &str, test: &Value) -> Vec<(String, Result<(), Verdict>)
         }
     }
     if results.is_empty() {
-        // Filled for nothing but forks that were removed.
+        // The fixture was generated only for forks that have since been removed.
         results.push((name.to_owned(), Err(Verdict::Skipped(LATER_FORK))));
     }
     results
@@ -44,19 +45,21 @@ fn run_case(test: &Value, fork: &str, case: &Value) -> Result<(), Verdict> {
         executor.transact(&transaction, sender).map_err(|error| error.to_string())
     });
     match (&result, case["expectException"].as_str()) {
-        (Ok(()), Some(expected)) => return failed(format!("the transaction was executed, must fail: {expected}")),
-        (Err(error), None) => return failed(format!("the transaction was refused: {error}")),
+        (Ok(()), Some(expected)) => {
+            return failed(format!("the transaction was executed, expected exception {expected}"));
+        }
+        (Err(error), None) => return failed(format!("the transaction was rejected: {error}")),
         _ => {}
     }
     let logs: Vec<Log> = executor.receipts().iter().flat_map(|receipt| receipt.logs.clone()).collect();
     let logs_hash = keccak256(alloy_rlp::encode(&logs));
     if let Some(expected) = json::hash_field(case, "logs")?.filter(|expected| *expected != logs_hash) {
-        return failed(format!("hash of the logs {logs_hash}, must be {expected}"));
+        return failed(format!("logs hash is {logs_hash}, expected {expected}"));
     }
     let root = view.update(&executor.changes())?.state_root;
     let expected = json::hash_field(case, "hash")?.unwrap_or_default();
     if root != expected {
-        return failed(format!("state root {root}, must be {expected} (transaction: {result:?})"));
+        return failed(format!("state root is {root}, expected {expected} (transaction: {result:?})"));
     }
     Ok(())
 }
@@ -76,7 +79,7 @@ fn header(env: &Value, merged: bool) -> Result<Header, Verdict> {
     })
 }
 
-/// In state tests the hash of block N is the hash of N in decimal.
+/// A state reader in which the hash of block N is the hash of N's decimal string, as state tests require.
 struct NumberedBlocks<'a>(&'a StateView);
 
 impl StateReader for NumberedBlocks<'_> {

@@ -1,4 +1,4 @@
-//! Short-lived storages for tests.
+//! Temporary storage for conformance tests.
 use super::{Verdict, json};
 use alloy_primitives::{KECCAK256_EMPTY, U256};
 use pervade_chainspec::ChainSpec;
@@ -7,26 +7,26 @@ use serde_json::{Map, Value, json};
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Where temporary folders are quickest, if it is there.
-const MEMORY_FOLDER: &str = "/dev/shm";
-/// RocksDB cache of a test's storage, bytes.
+/// A memory-backed directory that is used for temporary files if it exists.
+const MEMORY_DIRECTORY: &str = "/dev/shm";
+/// The size of each storage cache in bytes.
 const CACHE_BYTES: usize = 4 << 20;
 
-/// Open files of a test's storage.
+/// The maximum number of files that a storage keeps open.
 const OPEN_FILES_MAX: i32 = 64;
 
-/// A storage in a folder that is removed with it.
+/// A storage in a temporary directory that is deleted on drop.
 pub(super) struct TestStore {
     pub(super) storage: Storage,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl TestStore {
     pub(super) fn open(spec: &ChainSpec) -> Result<Self, Verdict> {
-        let memory = Path::new(MEMORY_FOLDER);
+        let memory = Path::new(MEMORY_DIRECTORY);
         let mut builder = tempfile::Builder::new();
         builder.prefix("pervade-ef-");
-        let folder = if memory.is_dir() { builder.tempdir_in(memory) } else { builder.tempdir() }?;
+        let directory = if memory.is_dir() { builder.tempdir_in(memory) } else { builder.tempdir() }?;
         let options = StorageOptions {
             history: HistoryMode::Archive,
             block_cache_bytes: CACHE_BYTES,
@@ -34,11 +34,11 @@ impl TestStore {
             open_files_max: OPEN_FILES_MAX,
             ..StorageOptions::default()
         };
-        Ok(Self { storage: Storage::open(folder.path(), spec, options)?, _folder: folder })
+        Ok(Self { storage: Storage::open(directory.path(), spec, options)?, _directory: directory })
     }
 }
 
-/// A genesis file from a test's header and accounts.
+/// Builds a genesis file from a test's header and accounts.
 pub(super) fn genesis(config: Value, header: &Value, alloc: &Value) -> Value {
     let mut genesis = Map::new();
     genesis.insert("config".into(), config);
@@ -64,18 +64,18 @@ pub(super) fn genesis(config: Value, header: &Value, alloc: &Value) -> Value {
     genesis.into()
 }
 
-/// Reads a genesis file as the node does.
+/// Parses a genesis file in the same way as the node.
 pub(super) fn chain_spec(genesis: &Value) -> Result<ChainSpec, Verdict> {
     let json = serde_json::to_vec(genesis)?;
     Ok(ChainSpec::from_json("genesis", &json)?)
 }
 
-/// Header fields of a genesis file of which a test says nothing.
+/// Returns default genesis header fields for tests that do not specify a header.
 pub(super) fn plain_header() -> Value {
     json!({ "gasLimit": "0x1000000", "difficulty": "0x0" })
 }
 
-/// Compares a state with a test's account list.
+/// Checks the latest state against a test's expected accounts.
 pub(super) fn check_accounts(storage: &Storage, expected: &Value) -> Result<(), Verdict> {
     let Some(expected) = expected.as_object() else { return Ok(()) };
     let view = storage.latest_view();
@@ -84,10 +84,10 @@ pub(super) fn check_accounts(storage: &Storage, expected: &Value) -> Result<(), 
         let Some(stored) = view.account(&key)? else { return json::failed(format!("account {address} is missing")) };
         let number = |field| json::number_field(account, field).map(Option::unwrap_or_default);
         if stored.balance != number("balance")? {
-            return json::failed(format!("{address}: balance {}, must be {}", stored.balance, account["balance"]));
+            return json::failed(format!("{address}: balance {}, expected {}", stored.balance, account["balance"]));
         }
         if number("nonce")? != U256::from(stored.nonce) {
-            return json::failed(format!("{address}: nonce {}, must be {}", stored.nonce, account["nonce"]));
+            return json::failed(format!("{address}: nonce {}, expected {}", stored.nonce, account["nonce"]));
         }
         let code = match stored.code_hash == KECCAK256_EMPTY {
             true => Default::default(),
@@ -99,7 +99,7 @@ pub(super) fn check_accounts(storage: &Storage, expected: &Value) -> Result<(), 
         for (slot, value) in account["storage"].as_object().into_iter().flatten() {
             let found = view.storage(&key, &json::number(slot)?)?;
             if found != json::number(value.as_str().unwrap_or_default())? {
-                return json::failed(format!("{address}: slot {slot} is {found:#x}, must be {value}"));
+                return json::failed(format!("{address}: slot {slot} is {found:#x}, expected {value}"));
             }
         }
     }

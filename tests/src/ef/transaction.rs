@@ -1,4 +1,4 @@
-//! Transaction tests: bytes that are, or are not, a valid transaction of each fork.
+//! Runs transaction tests, which state for each fork whether an encoded transaction is valid.
 use super::{
     Verdict,
     json::{self, failed},
@@ -20,22 +20,24 @@ fn run_fork(test: &Value, fork: &str, expected: &Value) -> Result<(), Verdict> {
     let bytes = json::bytes(json::text(test, "txbytes")?);
     let admitted = match &bytes {
         Ok(bytes) => admit_encoded(&spec, bytes, &forks).map_err(|error| error.to_string()),
-        Err(_) => Err("no hexadecimal bytes".to_owned()),
+        Err(_) => Err("invalid hex".to_owned()),
     };
     let AdmittedTransaction { hash, sender, gas, .. } = match (admitted, expected["exception"].as_str()) {
         (Err(_), Some(_)) => return Ok(()),
-        (Ok(_), Some(exception)) => return failed(format!("the transaction is admitted, must fail: {exception}")),
-        (Err(error), None) => return failed(format!("the transaction is refused: {error}")),
+        (Ok(_), Some(exception)) => {
+            return failed(format!("the transaction was admitted, expected exception {exception}"));
+        }
+        (Err(error), None) => return failed(format!("the transaction was rejected: {error}")),
         (Ok(admitted), None) => admitted,
     };
     if json::hash_field(expected, "hash")? != Some(hash) {
-        return failed(format!("hash {hash}, must be {}", expected["hash"]));
+        return failed(format!("hash {hash}, expected {}", expected["hash"]));
     }
     if json::address_field(expected, "sender")? != Some(sender) {
-        return failed(format!("sender {sender}, must be {}", expected["sender"]));
+        return failed(format!("sender {sender}, expected {}", expected["sender"]));
     }
-    if let Some(intrinsic) = json::u64_field(expected, "intrinsicGas")?.filter(|least| *least != gas.intrinsic) {
-        return failed(format!("intrinsic gas {}, must be {intrinsic}", gas.intrinsic));
+    if let Some(intrinsic) = json::u64_field(expected, "intrinsicGas")?.filter(|expected| *expected != gas.intrinsic) {
+        return failed(format!("intrinsic gas {}, expected {intrinsic}", gas.intrinsic));
     }
     Ok(())
 }

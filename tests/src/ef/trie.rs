@@ -1,4 +1,4 @@
-//! Trie tests: keys and values, the root of the trie that holds them, and the order of keys.
+//! Runs trie tests, which check the root hash and the key order of a trie.
 use super::{
     Verdict,
     json::{self, failed},
@@ -11,7 +11,7 @@ use pervade_storage::{
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Runs one test: entries are applied one by one, and all at once. `secure`: keys are hashed.
+/// Runs one root test, applying the entries both individually and as a batch. If `secure` is set, keys are hashed.
 pub(super) fn run(test: &Value, secure: bool) -> Result<(), Verdict> {
     let entries = entries(&test["in"])?;
     let expected = json::hash_field(test, "root")?.unwrap_or_default();
@@ -19,26 +19,30 @@ pub(super) fn run(test: &Value, secure: bool) -> Result<(), Verdict> {
     for entry in &entries {
         single.update(std::slice::from_ref(entry), secure)?;
     }
-    // Of the entries of a key only the last counts.
+    // A batch holds only the last entry for each key.
     let last: BTreeMap<_, _> = entries.into_iter().collect();
     let mut batch = MemoryTrie::default();
     batch.update(&last.into_iter().collect::<Vec<_>>(), secure)?;
-    for (how, trie) in [("one by one", &single), ("in one batch", &batch)] {
+    for (mode, trie) in [("one by one", &single), ("in one batch", &batch)] {
         if trie.root != expected {
-            return failed(format!("root {} after entries {how}, must be {expected}", trie.root));
+            return failed(format!("root is {} after applying the entries {mode}, expected {expected}", trie.root));
         }
         let walked = visit_leaves(trie, None, trie.root, &mut |_, _| Ok(()))?;
         if walked.stored_nodes != trie.nodes.len() as u64 {
-            return failed(format!("{} nodes are kept, {} belong to the trie", trie.nodes.len(), walked.stored_nodes));
+            return failed(format!(
+                "{} nodes are stored, but only {} are reachable from the root",
+                trie.nodes.len(),
+                walked.stored_nodes
+            ));
         }
     }
     Ok(())
 }
 
-/// Runs a test of neighbours: for each text the greatest key below it and the least one above.
+/// Runs a key order test, which gives the previous and the next key for each probe.
 pub(super) fn run_order(test: &Value) -> Result<(), Verdict> {
     let text = |value: &Value| value.as_str().unwrap_or_default().as_bytes().to_vec();
-    let entries: Vec<Entry> =
+    let entries: Vec<TrieEntry> =
         test["in"].as_array().into_iter().flatten().map(|key| (text(key), Some(text(key)))).collect();
     let mut trie = MemoryTrie::default();
     trie.update(&entries, false)?;
@@ -48,20 +52,20 @@ pub(super) fn run_order(test: &Value) -> Result<(), Verdict> {
         Ok(())
     })?;
     for case in test["tests"].as_array().into_iter().flatten() {
-        let at = text(&case[0]);
-        let before = keys.iter().rev().find(|key| **key < at).cloned().unwrap_or_default();
-        let after = keys.iter().find(|key| **key > at).cloned().unwrap_or_default();
+        let probe = text(&case[0]);
+        let before = keys.iter().rev().find(|key| **key < probe).cloned().unwrap_or_default();
+        let after = keys.iter().find(|key| **key > probe).cloned().unwrap_or_default();
         if (before, after) != (text(&case[1]), text(&case[2])) {
-            return failed(format!("wrong neighbours of {}", case[0]));
+            return failed(format!("wrong neighbors for {}", case[0]));
         }
     }
     Ok(())
 }
 
-type Entry = (Vec<u8>, Option<Vec<u8>>);
+type TrieEntry = (Vec<u8>, Option<Vec<u8>>);
 
-/// A list of pairs, or an object. Texts that begin with `0x` are bytes; `null` deletes.
-fn entries(value: &Value) -> Result<Vec<Entry>, Verdict> {
+/// Parses a list of pairs or an object. Strings that start with `0x` are hex, and a `null` value deletes the key.
+fn entries(value: &Value) -> Result<Vec<TrieEntry>, Verdict> {
     let bytes = |text: &str| match text.starts_with("0x") {
         true => json::bytes(text).map(|bytes| bytes.to_vec()),
         false => Ok(text.as_bytes().to_vec()),
@@ -73,11 +77,11 @@ fn entries(value: &Value) -> Result<Vec<Entry>, Verdict> {
             .map(|pair| Ok((bytes(pair[0].as_str().unwrap_or_default())?, value_bytes(&pair[1])?)))
             .collect(),
         Value::Object(pairs) => pairs.iter().map(|(key, value)| Ok((bytes(key)?, value_bytes(value)?))).collect(),
-        other => failed(format!("{other} holds no entries")),
+        other => failed(format!("expected a list or object of entries, found {other}")),
     }
 }
 
-/// The storage's trie over nodes in memory.
+/// The storage crate's trie, backed by an in-memory node store.
 struct MemoryTrie {
     root: B256,
     nodes: BTreeMap<Nibbles, Bytes>,
@@ -90,7 +94,7 @@ impl Default for MemoryTrie {
 }
 
 impl MemoryTrie {
-    fn update(&mut self, entries: &[Entry], secure: bool) -> Result<(), StorageError> {
+    fn update(&mut self, entries: &[TrieEntry], secure: bool) -> Result<(), StorageError> {
         let (root, changes) = if secure {
             let mut changes: Vec<_> = entries.iter().map(|(key, value)| (keccak256(key), value.clone())).collect();
             changes.sort();

@@ -1,78 +1,80 @@
-//! Gas against what it pays for: nanoseconds and bytes on disk of every function of the four precompiles, at small inputs
-//! and the worst, next to loops of cold SLOADs and SSTOREs on the same state.
+//! Checks that gas prices match actual costs.
+//!
+//! The benchmark measures the time and disk space that every function of the four precompiles uses, with small and
+//! worst-case inputs. It compares them with loops of cold SLOADs and SSTOREs on the same state.
 //!
 //! ```text
-//! state of N accounts ──► loops ─────────────────────► ns a gas: what is fair
-//!                    └──► cases of each precompile ──► ns a gas ──► ratio
-//! journey::worst      ──► inputs found by a search ──► ns a gas ──► ratio
+//! state of N accounts ──► reference loops ───────────► ns/gas: the baseline
+//!                    └──► cases of each precompile ──► ns/gas ──► ratio
+//! journey::worst_case ──► inputs found by a search ──► ns/gas ──► ratio
 //! ```
-mod company;
+mod attestation;
+mod bench_chain;
 mod database;
-mod evidence;
 mod fleets;
+mod freight;
 mod governance;
-mod machine;
 mod semantics;
 mod size;
 mod solidity;
 mod things;
 
-use crate::{journey::worst, load::table};
+use crate::{journey::worst_case, load::table};
 use alloy_primitives::{Address, Bytes};
-use machine::{Loop, Machine, Measured};
+use bench_chain::{GasBench, Measurement, StorageLoop};
 use std::{path::PathBuf, time::Duration};
 
-/// A function may take so many times what the loops take for its gas.
+/// The maximum ratio of a function's time per gas to that of the reference loop.
 const RATIO_MAX: f64 = 3.0;
-/// Transactions of each loop.
+/// The number of transactions in each reference loop.
 const LOOP_TRANSACTIONS: u64 = 12;
 
-/// What is measured.
+/// The options of the gas benchmark.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GasOptions {
-    /// Accounts of the state, and slots of the contract that the loops go over
+    /// Number of accounts in the state, and of slots that the reference loops access
     #[arg(long, default_value_t = 1_000_000)]
     pub accounts: u64,
-    /// Rows of the large table and entries of the large series
+    /// Number of rows in the large table and of entries in the large series
     #[arg(long, default_value_t = 1_000_000)]
     pub rows: u64,
-    /// Only functions whose name contains this
+    /// Measure only the functions whose name contains this string
     #[arg(long, default_value = "")]
     pub only: String,
-    /// Seconds of the search for the worst inputs of Semantics
+    /// Time to search for worst-case inputs of the Semantics precompile, in seconds
     #[arg(long, default_value_t = 60)]
     pub search_seconds: u64,
     /// Seed of the search
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Fails if a function takes more than three times what the loops take for its gas
+    /// Fail if a function takes more than three times as long per gas as the reference loops
     #[arg(long)]
     pub strict: bool,
-    /// Folder for databases (default: the system's temporary folder)
+    /// Directory for the databases (default: the system's temporary directory)
     #[arg(long)]
     pub directory: Option<PathBuf>,
 }
 
-/// Calls of one function that are measured together.
-struct Case {
-    /// Name of the precompile and of its function.
+/// A set of calls to one function that are measured together.
+struct GasCase {
+    /// The name of the precompile and the function.
     function: &'static str,
-    /// Which input.
+    /// A description of the input.
     input: String,
-    /// What it is measured against.
-    against: Loop,
+    /// The reference loop to compare with.
+    against: StorageLoop,
     to: Address,
-    /// Made before, not measured.
+    /// Setup calls, which are not measured.
     before: Vec<Bytes>,
     calls: Vec<Bytes>,
-    /// How many fit into a transaction.
+    /// The number of calls that fit into a transaction.
     per_transaction: usize,
-    /// Made by the second caller.
+    /// Whether the voter contract makes the calls instead of the caller contract.
     by_voter: bool,
 }
 
-impl Case {
-    fn new(function: &'static str, input: impl Into<String>, against: Loop, to: Address) -> Self {
+impl GasCase {
+    fn new(function: &'static str, input: impl Into<String>, against: StorageLoop, to: Address) -> Self {
         Self {
             function,
             input: input.into(),
@@ -103,62 +105,62 @@ impl Case {
 }
 
 /// A measured case.
-struct Row {
-    case: Case,
-    measured: Measured,
+struct CaseResult {
+    case: GasCase,
+    measured: Measurement,
     ratio: f64,
 }
 
-impl Row {
+impl CaseResult {
     fn name(&self) -> String {
         format!("{} ({}): {:.1}", self.case.function, self.case.input, self.ratio)
     }
 }
 
-/// Nanoseconds and bytes that the loops take for a gas.
-struct Reference {
-    load: Measured,
-    overwrite: Measured,
-    fill: Measured,
+/// The measurements of the reference loops.
+struct ReferenceLoops {
+    load: Measurement,
+    overwrite: Measurement,
+    fill: Measurement,
 }
 
-impl Reference {
-    fn measure(machine: &mut Machine) -> eyre::Result<Self> {
-        // The first round only warms what is not warm.
-        machine.run_loop(Loop::Load, 2)?;
+impl ReferenceLoops {
+    fn measure(bench: &mut GasBench) -> eyre::Result<Self> {
+        // The first run only warms the caches.
+        bench.run_loop(StorageLoop::Load, 2)?;
         Ok(Self {
-            load: machine.run_loop(Loop::Load, LOOP_TRANSACTIONS)?,
-            overwrite: machine.run_loop(Loop::Overwrite, LOOP_TRANSACTIONS)?,
-            fill: machine.run_loop(Loop::Fill, LOOP_TRANSACTIONS)?,
+            load: bench.run_loop(StorageLoop::Load, LOOP_TRANSACTIONS)?,
+            overwrite: bench.run_loop(StorageLoop::Overwrite, LOOP_TRANSACTIONS)?,
+            fill: bench.run_loop(StorageLoop::Fill, LOOP_TRANSACTIONS)?,
         })
     }
 
-    fn of(&self, kind: Loop) -> Measured {
+    fn get(&self, kind: StorageLoop) -> Measurement {
         match kind {
-            Loop::Load => self.load,
-            Loop::Overwrite => self.overwrite,
-            Loop::Fill => self.fill,
+            StorageLoop::Load => self.load,
+            StorageLoop::Overwrite => self.overwrite,
+            StorageLoop::Fill => self.fill,
         }
     }
 }
 
-/// Measures everything and prints the tables.
+/// Runs all measurements and prints the result tables.
 ///
 /// # Errors
-/// Whatever storage or execution cannot do; with `strict`, a function that takes more than its gas pays for.
+/// Returns an error if storage or execution fails. With `strict`, also returns an error if a function is underpriced.
 pub fn measure(options: &GasOptions) -> eyre::Result<()> {
-    let mut machine = Machine::new(options.directory.as_deref(), options.accounts)?;
-    let reference = Reference::measure(&mut machine)?;
+    let mut bench = GasBench::new(options.directory.as_deref(), options.accounts)?;
+    let reference = ReferenceLoops::measure(&mut bench)?;
     println!(
-        "loops over {} slots of a state of {} accounts; times of the processor",
+        "reference loops over {} slots in a state with {} accounts (CPU time)",
         options.accounts, options.accounts
     );
     println!("{}\n", print_loops(&reference));
     let (mut rows, mut failures) = (Vec::new(), 0);
     for cases in [database::cases, semantics::cases, things::cases, governance::cases] {
-        for case in cases(&mut machine)? {
+        for case in cases(&mut bench)? {
             if case.function.contains(&options.only) {
-                match run(&mut machine, &reference, case) {
+                match run(&mut bench, &reference, case) {
                     Ok(row) => rows.push(row),
                     Err(error) => {
                         println!("not measured: {error:#}");
@@ -168,52 +170,55 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
             }
         }
     }
-    println!("functions of the precompiles, without the transaction and the calling\n{}\n", print(&rows));
+    println!("precompile functions, excluding transaction and call overhead\n{}\n", print(&rows));
     if options.only.is_empty() {
-        println!("a company's shipments, whole transactions\n{}\n", company::measure(&mut machine)?);
-        println!("the Contract Database next to a contract's own storage\n{}\n", solidity::measure(&mut machine)?);
-        println!("ten rows and {}\n{}\n", options.rows, size::measure(&mut machine, options.rows)?);
+        println!("freight contract, whole transactions\n{}\n", freight::measure(&mut bench)?);
+        println!("Contract Database compared with contract storage\n{}\n", solidity::measure(&mut bench)?);
+        println!("10 rows compared with {} rows\n{}\n", options.rows, size::measure(&mut bench, options.rows)?);
     }
-    let mut too_cheap: Vec<_> = rows.iter().filter(|row| row.ratio > RATIO_MAX).map(Row::name).collect();
+    let mut underpriced: Vec<_> = rows.iter().filter(|row| row.ratio > RATIO_MAX).map(CaseResult::name).collect();
     if options.only.is_empty() && options.search_seconds > 0 {
-        let found = worst::search(options.seed, Duration::from_secs(options.search_seconds));
-        println!("worst inputs of Semantics, after {} s from seed {}", options.search_seconds, options.seed);
+        let found = worst_case::search(options.seed, Duration::from_secs(options.search_seconds));
+        println!(
+            "worst-case Semantics inputs after a search of {} s with seed {}",
+            options.search_seconds, options.seed
+        );
         for input in &found {
             let ratio = input.ns_per_gas() / reference.load.ns_per_gas();
             println!("{ratio:>5.2} {input}");
             if ratio > RATIO_MAX {
-                too_cheap.push(format!("semantics.{} (found): {ratio:.1}", input.function));
+                underpriced.push(format!("semantics.{} (found): {ratio:.1}", input.function));
             }
         }
     }
-    for name in &too_cheap {
-        println!("too cheap: {name} times the time of its gas");
+    for name in &underpriced {
+        println!("underpriced: {name} times the reference time per gas");
     }
     eyre::ensure!(failures == 0, "{failures} functions could not be measured");
-    eyre::ensure!(!options.strict || too_cheap.is_empty(), "{} functions are too cheap", too_cheap.len());
+    eyre::ensure!(!options.strict || underpriced.is_empty(), "{} functions are underpriced", underpriced.len());
     Ok(())
 }
 
-fn run(machine: &mut Machine, reference: &Reference, mut case: Case) -> eyre::Result<Row> {
+fn run(bench: &mut GasBench, reference: &ReferenceLoops, mut case: GasCase) -> eyre::Result<CaseResult> {
     eprint!("\r\x1b[K{} ({})", case.function, case.input);
     let before = std::mem::take(&mut case.before);
     if !before.is_empty() {
-        machine.call(case.to, &before, case.per_transaction)?;
+        bench.call(case.to, &before, case.per_transaction)?;
     }
-    let caller = if case.by_voter { machine.voter } else { machine.caller };
-    let measured = machine
+    let caller = if case.by_voter { bench.voter } else { bench.caller };
+    let measured = bench
         .measure_by(caller, case.to, &case.calls, case.per_transaction)
         .map_err(|error| error.wrap_err(format!("{} ({})", case.function, case.input)))?;
-    let measured = if case.against == Loop::Load { measured.reading() } else { measured };
-    let ratio = measured.ns_per_gas() / reference.of(case.against).ns_per_gas();
-    Ok(Row { case, measured, ratio })
+    let measured = if case.against == StorageLoop::Load { measured.read_only() } else { measured };
+    let ratio = measured.ns_per_gas() / reference.get(case.against).ns_per_gas();
+    Ok(CaseResult { case, measured, ratio })
 }
 
-fn print_loops(reference: &Reference) -> String {
+fn print_loops(reference: &ReferenceLoops) -> String {
     let rows = [
         ("cold SLOAD", &reference.load),
-        ("cold SSTORE, value to value", &reference.overwrite),
-        ("cold SSTORE, nothing to value", &reference.fill),
+        ("cold SSTORE, non-zero to non-zero", &reference.overwrite),
+        ("cold SSTORE, zero to non-zero", &reference.fill),
     ];
     let cells = rows.map(|(name, measured)| {
         vec![
@@ -226,10 +231,10 @@ fn print_loops(reference: &Reference) -> String {
     table(&["loop", "gas", "ns/gas", "disk bytes/gas"], &cells)
 }
 
-fn print(rows: &[Row]) -> String {
+fn print(rows: &[CaseResult]) -> String {
     let cells: Vec<_> = rows
         .iter()
-        .map(|Row { case, measured, ratio }| {
+        .map(|CaseResult { case, measured, ratio }| {
             let calls = case.calls.len() as f64;
             vec![
                 case.function.to_owned(),
@@ -239,16 +244,16 @@ fn print(rows: &[Row]) -> String {
                 format!("{:.2}", measured.ns_per_gas()),
                 format!("{ratio:.2}"),
                 match case.against {
-                    Loop::Load => "SLOAD".to_owned(),
-                    Loop::Overwrite | Loop::Fill => "SSTORE".to_owned(),
+                    StorageLoop::Load => "SLOAD".to_owned(),
+                    StorageLoop::Overwrite | StorageLoop::Fill => "SSTORE".to_owned(),
                 },
                 match case.against {
-                    Loop::Load => "-".to_owned(),
+                    StorageLoop::Load => "-".to_owned(),
                     _ => format!("{:.4}", measured.disk_bytes.max(0.0) / measured.gas as f64),
                 },
             ]
         })
         .collect();
-    let head = ["function", "input", "gas", "us", "ns/gas", "ratio", "of", "disk bytes/gas"];
+    let head = ["function", "input", "gas", "us", "ns/gas", "ratio", "reference", "disk bytes/gas"];
     table(&head, &cells)
 }

@@ -1,7 +1,7 @@
-//! Semantics, at 0x…7103.
+//! Benchmark cases for the Semantics precompile (0x…7103).
 use super::{
-    Case,
-    machine::{Loop, Machine},
+    GasCase,
+    bench_chain::{GasBench, StorageLoop},
 };
 use crate::journey::samples::samples;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
@@ -12,28 +12,28 @@ use pervade_semantics::limits::{PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES
 
 const TO: Address = SEMANTICS_ADDRESS;
 const SUBJECT: B256 = B256::repeat_byte(0x5b);
-/// Rules of the largest mapping, and so values of the largest payload.
+/// The number of rules in the largest mapping, and therefore of values in the largest payload.
 const RULES: usize = 64;
 
-pub(super) fn cases(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
+pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let many = models(PROPERTIES_MAX, 0);
     let model = model_id(&many);
-    machine.call(TO, &[many.abi_encode().into()], 1)?;
+    bench.call(TO, &[many.abi_encode().into()], 1)?;
     let small = mapping(model, Format::Json, &program(1, 0));
     let large = mapping(model, Format::Json, &program(RULES, 0));
     let kelvin = mapping(model, Format::Json, &program(1, 1));
     let calls: Vec<Bytes> = [&small, &large, &kelvin].map(|call| call.abi_encode().into()).to_vec();
-    machine.call(TO, &calls, 1)?;
+    bench.call(TO, &calls, 1)?;
     let ids = [&small, &large, &kelvin].map(mapping_id);
     let mut cases = documents(model, &large);
-    cases.extend(readings(machine.caller, model, ids));
-    cases.extend(formats(machine, model)?);
+    cases.extend(readings(bench.caller, model, ids));
+    cases.extend(formats(bench, model)?);
     cases.extend(numbers());
-    cases.extend(bindings(machine)?);
+    cases.extend(bindings(bench)?);
     Ok(cases)
 }
 
-fn documents(model: B256, large: &ISemantics::defineMappingCall) -> Vec<Case> {
+fn documents(model: B256, large: &ISemantics::defineMappingCall) -> Vec<GasCase> {
     let define =
         |properties: usize, from: u64| (from..from + 24).map(move |n| models(properties, n).abi_encode().into());
     let define_mapping = |rules: usize| {
@@ -45,22 +45,24 @@ fn documents(model: B256, large: &ISemantics::defineMappingCall) -> Vec<Case> {
         text.push_str(&" ".repeat(PROGRAM_BYTES_MAX - text.len()));
         mapping(model, Format::Json, &text).abi_encode().into()
     };
-    let of = ISemantics::modelOfCall { model }.abi_encode();
+    let model_of = ISemantics::modelOfCall { model }.abi_encode();
     let mapping_of = ISemantics::mappingOfCall { mappingId: mapping_id(large) }.abi_encode();
     let properties = format!("{PROPERTIES_MAX} properties");
     vec![
-        Case::new("semantics.defineModel", "1 property", Loop::Fill, TO).calls(8, define(1, 100)),
-        Case::new("semantics.defineModel", properties.clone(), Loop::Fill, TO).calls(2, define(PROPERTIES_MAX, 200)),
-        Case::new("semantics.modelOf", properties, Loop::Load, TO).calls(1, vec![of.into(); 40]),
-        Case::new("semantics.defineMapping", "1 rule", Loop::Fill, TO).calls(8, define_mapping(1)),
-        Case::new("semantics.defineMapping", format!("{RULES} rules"), Loop::Fill, TO).calls(2, define_mapping(RULES)),
-        Case::new("semantics.defineMapping", "24 KiB", Loop::Fill, TO).calls(2, (0..24).map(padded)),
-        Case::new("semantics.mappingOf", format!("{RULES} rules"), Loop::Load, TO)
+        GasCase::new("semantics.defineModel", "1 property", StorageLoop::Fill, TO).calls(8, define(1, 100)),
+        GasCase::new("semantics.defineModel", properties.clone(), StorageLoop::Fill, TO)
+            .calls(2, define(PROPERTIES_MAX, 200)),
+        GasCase::new("semantics.modelOf", properties, StorageLoop::Load, TO).calls(1, vec![model_of.into(); 40]),
+        GasCase::new("semantics.defineMapping", "1 rule", StorageLoop::Fill, TO).calls(8, define_mapping(1)),
+        GasCase::new("semantics.defineMapping", format!("{RULES} rules"), StorageLoop::Fill, TO)
+            .calls(2, define_mapping(RULES)),
+        GasCase::new("semantics.defineMapping", "24 KiB", StorageLoop::Fill, TO).calls(2, (0..24).map(padded)),
+        GasCase::new("semantics.mappingOf", format!("{RULES} rules"), StorageLoop::Load, TO)
             .calls(1, vec![mapping_of.into(); 40]),
     ]
 }
 
-fn readings(caller: Address, model: B256, [small, large, kelvin]: [B256; 3]) -> Vec<Case> {
+fn readings(caller: Address, model: B256, [small, large, kelvin]: [B256; 3]) -> Vec<GasCase> {
     let normalize = |mapping: B256, payload: String| -> Bytes {
         ISemantics::normalizeCall { mappingId: mapping, subject: SUBJECT, payload: payload.into_bytes().into() }
             .abi_encode()
@@ -84,46 +86,50 @@ fn readings(caller: Address, model: B256, [small, large, kelvin]: [B256; 3]) -> 
         let (subject, property) = (keccak256(n.to_be_bytes()), property_id(0));
         ISemantics::latestCall { source: caller.into_word(), subject, model, property }.abi_encode().into()
     });
-    let case = |function, input: &str, against| Case::new(function, input, against, TO);
+    let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     let all = format!("{RULES} values");
     let full = normalize(large, padded_payload());
     vec![
-        case("semantics.normalize", "1 value", Loop::Load).calls(4, vec![normalize(small, payload(1, 7)); 400]),
-        case("semantics.normalize", &all, Loop::Load).calls(4, vec![normalize(large, payload(RULES, 7)); 80]),
-        case("semantics.normalize", "24 KiB", Loop::Load).calls(4, vec![full; 40]),
-        case("semantics.translate", "1 value", Loop::Load).calls(4, vec![translate.abi_encode().into(); 200]),
-        case("semantics.record", "1 value", Loop::Fill).calls(50, record(small, |n| payload(1, n), 400)),
-        case("semantics.record", &all, Loop::Fill).calls(2, record(large, |n| payload(RULES, n), 24)),
-        case("semantics.record again", "1 value", Loop::Overwrite).calls(50, record(small, |n| payload(1, n + 1), 400)),
-        case("semantics.latest", "", Loop::Load).calls(50, latest),
+        case("semantics.normalize", "1 value", StorageLoop::Load).calls(4, vec![normalize(small, payload(1, 7)); 400]),
+        case("semantics.normalize", &all, StorageLoop::Load).calls(4, vec![normalize(large, payload(RULES, 7)); 80]),
+        case("semantics.normalize", "24 KiB", StorageLoop::Load).calls(4, vec![full; 40]),
+        case("semantics.translate", "1 value", StorageLoop::Load).calls(4, vec![translate.abi_encode().into(); 200]),
+        case("semantics.record", "1 value", StorageLoop::Fill).calls(50, record(small, |n| payload(1, n), 400)),
+        case("semantics.record", &all, StorageLoop::Fill).calls(2, record(large, |n| payload(RULES, n), 24)),
+        case("semantics.record again", "1 value", StorageLoop::Overwrite)
+            .calls(50, record(small, |n| payload(1, n + 1), 400)),
+        case("semantics.latest", "", StorageLoop::Load).calls(50, latest),
     ]
 }
 
-/// Every format and function of mappings.
-fn formats(machine: &mut Machine, model: B256) -> eyre::Result<Vec<Case>> {
+/// Returns a case for every payload format and mapping function.
+fn formats(bench: &mut GasBench, model: B256) -> eyre::Result<Vec<GasCase>> {
     let mut cases = Vec::new();
     for sample in samples() {
-        let place = pervade_semantics::Format::ALL.iter().take_while(|format| **format != sample.format).count();
-        let define = mapping(model, Format::try_from(u8::try_from(place)?)?, &sample.program.replace("urn:t", &iri(0)));
-        machine.call(TO, &[define.abi_encode().into()], 1)?;
+        let index = pervade_semantics::Format::ALL.iter().take_while(|format| **format != sample.format).count();
+        let define = mapping(model, Format::try_from(u8::try_from(index)?)?, &sample.program.replace("urn:t", &iri(0)));
+        bench.call(TO, &[define.abi_encode().into()], 1)?;
         let call = ISemantics::normalizeCall {
             mappingId: mapping_id(&define),
             subject: SUBJECT,
             payload: sample.payload.into(),
         };
         cases.push(
-            Case::new("semantics.normalize", sample.name, Loop::Load, TO).calls(1, vec![call.abi_encode().into(); 12]),
+            GasCase::new("semantics.normalize", sample.name, StorageLoop::Load, TO)
+                .calls(1, vec![call.abi_encode().into(); 12]),
         );
     }
     let link = format!("https://a.example/01/09506000134352/21/{}", "%2f".repeat(20));
     for (input, identifier) in [("GS1 URN", "urn:epc:id:sgtin:9506000.013435.123"), ("Digital Link", &link)] {
         let call = ISemantics::subjectOfCall { identifier: identifier.into() }.abi_encode();
-        cases.push(Case::new("semantics.subjectOf", input, Loop::Load, TO).calls(100, vec![call.into(); 1_000]));
+        cases.push(
+            GasCase::new("semantics.subjectOf", input, StorageLoop::Load, TO).calls(100, vec![call.into(); 1_000]),
+        );
     }
     Ok(cases)
 }
 
-fn numbers() -> Vec<Case> {
+fn numbers() -> Vec<GasCase> {
     let convert = |number: I256, exponent: i8, from: &str, to: &str| -> Bytes {
         let call =
             ISemantics::convertRoundedCall { number, exponent, from: from.into(), to: to.into(), toExponent: -60 };
@@ -136,9 +142,9 @@ fn numbers() -> Vec<Case> {
         to: "[degF]".into(),
         toExponent: 0,
     };
-    // As many factors as a unit has room for, and one with a long prefix chain on the other side.
+    // Both units have as many factors as fit into a unit string.
     let long = ["[ft_i]"; 30].join(".");
-    let metres = ["m"; 30].join(".");
+    let meters = ["m"; 30].join(".");
     let extract = |document: String, path: &str| -> Bytes {
         let document = document.into_bytes().into();
         ISemantics::extractCall { format: Format::Json, document, path: path.into() }.abi_encode().into()
@@ -147,59 +153,59 @@ fn numbers() -> Vec<Case> {
     let nested = format!("{}1{}", r#"{"a":"#.repeat(14), "}".repeat(14));
     let wide = format!("[{}1]", "1,".repeat(PAYLOAD_BYTES_MAX / 2 - 2));
     let last = format!("$[{}]", PAYLOAD_BYTES_MAX / 2 - 2);
-    let case = |function, input: &str| Case::new(function, input, Loop::Load, TO);
+    let case = |function, input: &str| GasCase::new(function, input, StorageLoop::Load, TO);
     vec![
         case("semantics.convert", "Cel to [degF]").calls(100, vec![exact.abi_encode().into(); 1_000]),
         case("semantics.convertRounded", "60 digits").calls(100, vec![convert(I256::MAX, -60, "[degF]", "Cel"); 1_000]),
         case("semantics.convertRounded", "30 factors")
-            .calls(10, vec![convert(I256::unchecked_from(7), -60, &long, &metres); 100]),
+            .calls(10, vec![convert(I256::unchecked_from(7), -60, &long, &meters); 100]),
         case("semantics.extract", "small").calls(100, vec![extract(r#"{"a":[1.50,"x"]}"#.into(), "$.a[0]"); 1_000]),
         case("semantics.extract", "14 levels").calls(100, vec![extract(nested, &deep); 400]),
         case("semantics.extract", "24 KiB").calls(4, vec![extract(wide, &last); 40]),
     ]
 }
 
-fn bindings(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
+fn bindings(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let model = models(1, 1);
-    machine.call(TO, &[model.abi_encode().into()], 1)?;
+    bench.call(TO, &[model.abi_encode().into()], 1)?;
     let program = format!(
         r#"{{"event":"event Sealed(bytes32 indexed box, int32 t)","subject":"box","observations":[{{"property":"{}","value":"t"}}]}}"#,
         iri(0)
     );
     let event = mapping(model_id(&model), Format::AbiEvent, &program);
-    machine.call(TO, &[event.abi_encode().into()], 1)?;
+    bench.call(TO, &[event.abi_encode().into()], 1)?;
     let program = program
         .replace(r#""event":"event Sealed(bytes32 indexed box, int32 t)""#, r#""call":"seal(bytes32 box, int32 t)""#);
     let function = mapping(model_id(&model), Format::AbiCall, &program);
-    machine.call(TO, &[function.abi_encode().into()], 1)?;
+    bench.call(TO, &[function.abi_encode().into()], 1)?;
     let (function_id, selector) = (mapping_id(&function), first_four(keccak256("seal(bytes32,int32)")));
     let (id, topic0) = (mapping_id(&event), keccak256("Sealed(bytes32,int32)"));
-    // Made by the caller, as the nonce shows.
-    let made = |nonce: u64| (machine.caller.create(nonce), Bytes::from(U256::from(nonce).abi_encode()));
+    // The addresses derive from the caller and a nonce, which proves that the caller deployed the contracts.
+    let deployed = |nonce: u64| (bench.caller.create(nonce), Bytes::from(U256::from(nonce).abi_encode()));
     let bind = (0..400).map(|n| {
-        let (emitter, deployment) = made(n);
+        let (emitter, deployment) = deployed(n);
         ISemantics::bindEventCall { emitter, topic0, mappingId: id, deployment }.abi_encode().into()
     });
-    let of = (0..400)
-        .map(|n| ISemantics::bindingOfCall { contract_: made(n).0, topicOrSelector: topic0 }.abi_encode().into());
+    let binding_of = (0..400)
+        .map(|n| ISemantics::bindingOfCall { contract_: deployed(n).0, topicOrSelector: topic0 }.abi_encode().into());
     let unbind = (0..400).map(|n| {
-        let (emitter, deployment) = made(n);
+        let (emitter, deployment) = deployed(n);
         ISemantics::unbindEventCall { emitter, topic0, deployment }.abi_encode().into()
     });
     let bind_call = (0..400).map(|n| {
-        let (target, deployment) = made(n);
+        let (target, deployment) = deployed(n);
         ISemantics::bindCallCall { target, selector, mappingId: function_id, deployment }.abi_encode().into()
     });
     let unbind_call = (0..400).map(|n| {
-        let (target, deployment) = made(n);
+        let (target, deployment) = deployed(n);
         ISemantics::unbindCallCall { target, selector, deployment }.abi_encode().into()
     });
     Ok(vec![
-        Case::new("semantics.bindCall", "", Loop::Fill, TO).calls(50, bind_call.collect::<Vec<_>>()),
-        Case::new("semantics.unbindCall", "", Loop::Overwrite, TO).calls(50, unbind_call.collect::<Vec<_>>()),
-        Case::new("semantics.bindEvent", "", Loop::Fill, TO).calls(50, bind.collect::<Vec<_>>()),
-        Case::new("semantics.bindingOf", "", Loop::Load, TO).calls(50, of.collect::<Vec<_>>()),
-        Case::new("semantics.unbindEvent", "", Loop::Overwrite, TO).calls(50, unbind.collect::<Vec<_>>()),
+        GasCase::new("semantics.bindCall", "", StorageLoop::Fill, TO).calls(50, bind_call.collect::<Vec<_>>()),
+        GasCase::new("semantics.unbindCall", "", StorageLoop::Overwrite, TO).calls(50, unbind_call.collect::<Vec<_>>()),
+        GasCase::new("semantics.bindEvent", "", StorageLoop::Fill, TO).calls(50, bind.collect::<Vec<_>>()),
+        GasCase::new("semantics.bindingOf", "", StorageLoop::Load, TO).calls(50, binding_of.collect::<Vec<_>>()),
+        GasCase::new("semantics.unbindEvent", "", StorageLoop::Overwrite, TO).calls(50, unbind.collect::<Vec<_>>()),
     ])
 }
 
@@ -215,7 +221,7 @@ fn property_id(number: usize) -> B256 {
     keccak256(iri(number))
 }
 
-/// A model that no other number gives.
+/// Defines a model that is unique for each `number`.
 fn models(properties: usize, number: u64) -> ISemantics::defineModelCall {
     let property = |index| Property {
         property: property_id(index),
@@ -234,20 +240,20 @@ fn model_id(call: &ISemantics::defineModelCall) -> B256 {
     keccak256((call.iri.clone(), call.properties.clone()).abi_encode_params())
 }
 
-/// A program that reads as many values; different for each number.
+/// Returns a mapping program with `rules` rules that is unique for each `number`.
 fn program(rules: usize, number: u64) -> String {
     let unit = if number == 1 { "K" } else { "[degF]" };
     let rule = |index| format!(r#"{{"property":"{}","value":"$.v{number}x{index}","unit":"{unit}"}}"#, iri(index));
     format!(r#"{{"observations":[{}]}}"#, (0..rules).map(rule).collect::<Vec<_>>().join(","))
 }
 
-/// A payload that program 0 reads.
+/// Returns a payload that program 0 can decode.
 fn payload(values: usize, seed: u64) -> String {
     let value = |index| format!(r#""v0x{index}":{}.25"#, (seed + index as u64) % 100);
     format!("{{{}}}", (0..values).map(value).collect::<Vec<_>>().join(","))
 }
 
-/// The same with a text that nobody reads.
+/// Returns the largest payload, padded with a string that no rule reads.
 fn padded_payload() -> String {
     let read = payload(RULES, 7);
     let text = "x".repeat(PAYLOAD_BYTES_MAX - read.len() - 16);

@@ -1,49 +1,49 @@
-//! Cost against size: a table of ten rows and a large one, a series of ten entries and a large one, both on disk.
+//! Measures how cost grows with size, by comparing a table and a series of ten items with large ones. All are on disk.
 use super::{
-    database::{Writer, bytes},
-    machine::{Machine, Measured},
+    bench_chain::{GasBench, Measurement},
+    database::{DatabaseCalls, bytes},
 };
 use crate::load::table;
 use alloy_primitives::Bytes;
 use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS;
 
-/// Rows of the small table, entries of the small series.
-const FEW: u64 = 10;
-/// Bytes of each value: the longest that stands in its slot.
+/// The number of rows in the small table and of entries in the small series.
+const SMALL_SIZE: u64 = 10;
+/// The size of each value, which is the largest that is stored inline in its slot.
 const VALUE_BYTES: usize = 31;
-/// Rows that one call puts while a table is filled: they fit into a transaction.
+/// The number of rows that each call writes while a table is filled. They fit into one transaction.
 const ROWS_PER_CALL: u64 = 100;
-/// Entries that a transaction appends while a series is filled.
+/// The number of entries that each transaction appends while a series is filled.
 const ENTRIES_PER_TRANSACTION: usize = 100;
-/// Transactions of a block while filling.
+/// The number of transactions per block during filling.
 const FILL_TRANSACTIONS: u64 = 50;
-/// Calls that are measured.
+/// The number of measured calls.
 const CALLS: u64 = 200;
-/// Rows of a page.
+/// The number of rows per page.
 const PAGE: usize = 5;
 
-/// Makes the calls of one function on the table or series of a name and size.
-type Calls = fn(&Writer, u8, u64) -> Vec<Bytes>;
+/// A function that builds the calls for the table or series with a given name and size.
+type Calls = fn(&DatabaseCalls, u8, u64) -> Vec<Bytes>;
 
-/// Fills and measures.
-pub(super) fn measure(machine: &mut Machine, rows: u64) -> eyre::Result<String> {
-    let writer = Writer::open(machine, 3)?;
+/// Fills the tables and series, measures each function, and returns the result table.
+pub(super) fn measure(bench: &mut GasBench, rows: u64) -> eyre::Result<String> {
+    let writer = DatabaseCalls::open(bench, 3)?;
     let (small, large) = (1u8, 2u8);
-    for (name, size) in [(small, FEW), (large, rows)] {
-        fill_table(machine, &writer, name, size)?;
-        fill_series(machine, &writer, name, size)?;
+    for (name, size) in [(small, SMALL_SIZE), (large, rows)] {
+        fill_table(bench, &writer, name, size)?;
+        fill_series(bench, &writer, name, size)?;
     }
     let mut cells = Vec::new();
     let functions: [(&str, Calls); 6] = [
-        ("get", |writer, name, size| (0..CALLS).map(|n| writer.get(name, spread(n, size))).collect()),
+        ("get", |writer, name, size| (0..CALLS).map(|n| writer.get(name, scatter(n, size))).collect()),
         ("scan, a page of 5", |writer, name, size| {
-            (0..CALLS).map(|n| writer.scan(name, 1 + spread(n, size - PAGE as u64), PAGE)).collect()
+            (0..CALLS).map(|n| writer.scan(name, 1 + scatter(n, size - PAGE as u64), PAGE)).collect()
         }),
         ("range, a page of 5", |writer, name, size| {
-            (0..CALLS).map(|n| writer.range(name, 1 + spread(n, size - PAGE as u64), PAGE)).collect()
+            (0..CALLS).map(|n| writer.range(name, 1 + scatter(n, size - PAGE as u64), PAGE)).collect()
         }),
         ("put, overwriting", |writer, name, size| {
-            (0..CALLS).map(|n| writer.put(name, spread(n, size), bytes(n + size, VALUE_BYTES))).collect()
+            (0..CALLS).map(|n| writer.put(name, scatter(n, size), bytes(n + size, VALUE_BYTES))).collect()
         }),
         ("put, a new row", |writer, name, size| {
             (0..CALLS).map(|n| writer.put(name, size + n, bytes(n, VALUE_BYTES))).collect()
@@ -53,17 +53,16 @@ pub(super) fn measure(machine: &mut Machine, rows: u64) -> eyre::Result<String> 
         }),
     ];
     for (function, calls) in functions {
-        // A call a transaction: nothing is warm from the one before.
-        let of = |machine: &mut Machine, name, size| {
-            machine.measure(CONTRACT_DATABASE_ADDRESS, &calls(&writer, name, size), 1)
-        };
-        let (few, many) = (of(machine, small, FEW)?, of(machine, large, rows)?);
+        // Each call gets its own transaction, so that no slot is still warm.
+        let measure_size =
+            |bench: &mut GasBench, name, size| bench.measure(CONTRACT_DATABASE_ADDRESS, &calls(&writer, name, size), 1);
+        let (few, many) = (measure_size(bench, small, SMALL_SIZE)?, measure_size(bench, large, rows)?);
         cells.push(line(function, few, many));
     }
-    Ok(table(&["function", "gas at ten", "gas", "part", "us at ten", "us", "part"], &cells))
+    Ok(table(&["function", "gas (10 rows)", "gas", "ratio", "us (10 rows)", "us", "ratio"], &cells))
 }
 
-fn line(function: &str, few: Measured, many: Measured) -> Vec<String> {
+fn line(function: &str, few: Measurement, many: Measurement) -> Vec<String> {
     let each = CALLS as f64;
     vec![
         function.to_owned(),
@@ -76,31 +75,31 @@ fn line(function: &str, few: Measured, many: Measured) -> Vec<String> {
     ]
 }
 
-/// Numbers all over `0..size`.
-fn spread(number: u64, size: u64) -> u64 {
+/// Maps `number` to a pseudorandom index in `0..size`.
+fn scatter(number: u64, size: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(20) % size
 }
 
-fn fill_table(machine: &mut Machine, writer: &Writer, name: u8, rows: u64) -> eyre::Result<()> {
+fn fill_table(bench: &mut GasBench, writer: &DatabaseCalls, name: u8, rows: u64) -> eyre::Result<()> {
     let mut from = 0;
     while from < rows {
         let to = rows.min(from + ROWS_PER_CALL * FILL_TRANSACTIONS);
         let ranges = (from..to).step_by(ROWS_PER_CALL as usize).map(|start| start..to.min(start + ROWS_PER_CALL));
         let calls: Vec<_> = ranges.map(|range| writer.put_many(name, range, VALUE_BYTES)).collect();
-        machine.call(CONTRACT_DATABASE_ADDRESS, &calls, 1)?;
+        bench.call(CONTRACT_DATABASE_ADDRESS, &calls, 1)?;
         from = to;
         eprint!("\r\x1b[Krows: {from} of {rows}");
     }
     Ok(())
 }
 
-fn fill_series(machine: &mut Machine, writer: &Writer, name: u8, entries: u64) -> eyre::Result<()> {
+fn fill_series(bench: &mut GasBench, writer: &DatabaseCalls, name: u8, entries: u64) -> eyre::Result<()> {
     let mut from = 0;
     while from < entries {
         let to = entries.min(from + ENTRIES_PER_TRANSACTION as u64 * FILL_TRANSACTIONS);
         let calls: Vec<_> =
             (from + 1..=to).map(|entry| writer.append(name, entry, bytes(entry, VALUE_BYTES))).collect();
-        machine.call(CONTRACT_DATABASE_ADDRESS, &calls, ENTRIES_PER_TRANSACTION)?;
+        bench.call(CONTRACT_DATABASE_ADDRESS, &calls, ENTRIES_PER_TRANSACTION)?;
         from = to;
         eprint!("\r\x1b[Kentries: {from} of {entries}");
     }

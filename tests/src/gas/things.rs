@@ -1,33 +1,33 @@
-//! Thing Communication, at 0x…7101.
+//! Benchmark cases for the Things precompile (0x…7101).
 use super::{
-    Case,
+    GasCase,
+    attestation::{cose_key, identifier},
+    bench_chain::{CHAIN_ID, GasBench, StorageLoop},
     database::bytes,
-    evidence::{cose_key, identifier},
-    machine::{CHAIN_ID, Loop, Machine},
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
+use pervade_attestation::{Codec, HashFunction};
 use pervade_chainspec::params::{
     BATCH_MESSAGES_MAX, CONTRACT_DATABASE_ADDRESS, DESCRIPTION_BYTES_MAX, PAYLOAD_BYTES_MAX, REQUEST_GATEWAYS_MAX,
     REQUEST_INPUT_BYTES_MAX, THINGS_ADDRESS,
 };
 use pervade_contracts::{
-    Answer, Custody, DeviceMessage, IContractDatabase,
-    IThings::{self, Agreement, KeyType, Operation, TriggerKind},
-    Register, SignedAnswer, digest,
+    Custody, DeviceMessage, IContractDatabase,
+    IThings::{self, Aggregation, KeyType, Operation, TriggerKind},
+    Register, SignedResponse, ThingResponse, digest,
 };
-use pervade_evidence::{Codec, HashFunction};
 
 const TO: Address = THINGS_ADDRESS;
-/// Things that are registered and used.
+/// The number of things to register.
 const THINGS: u64 = 64;
-/// Requests to one thing, twice of which one account may have open.
+/// The number of requests per thing. One account may have twice this many open.
 const REQUESTS: u64 = 60;
-/// Seconds: all requests and triggers are of blocks long before.
+/// A Unix time in seconds that is far later than all blocks of the benchmark.
 const LATER: u64 = 1_000_000;
-/// A failure code: unreachable.
+/// The failure code for an unreachable thing.
 const UNREACHABLE: u16 = 2;
 
 /// A device with its key.
@@ -50,7 +50,7 @@ impl Device {
         self.signer.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into()
     }
 
-    /// A description of about so many bytes.
+    /// Returns a Thing Description of about `length` bytes.
     fn description(&self, length: usize) -> Bytes {
         let head = format!(
             r#"{{"@context":"https://www.w3.org/2022/wot/td/v1.1","id":"{}","title":"T","securityDefinitions":{{"n":{{"scheme":"nosec"}}}},"security":"n","properties":{{"temp":{{"type":"number","forms":[{{"href":"http://t.example/temp"}}]}}"#,
@@ -59,17 +59,17 @@ impl Device {
         let more = |index: usize| {
             format!(r#","p{index}":{{"type":"number","forms":[{{"href":"http://t.example/p{index}"}}]}}"#)
         };
-        let room = length.saturating_sub(head.len() + 2) / more(100).len();
-        let more: String = (0..room).map(more).collect();
+        let count = length.saturating_sub(head.len() + 2) / more(100).len();
+        let more: String = (0..count).map(more).collect();
         format!("{head}{more}}}}}").into_bytes().into()
     }
 
-    /// One as long as it may be, with as many values as it can have.
+    /// Returns a maximum-size Thing Description with as many JSON values as possible.
     fn crowded_description(&self) -> Bytes {
         let short = self.description(0);
         let open = String::from_utf8_lossy(&short[..short.len() - 1]).into_owned();
-        let room = (DESCRIPTION_BYTES_MAX - short.len() - r#","x":[0]"#.len()) / 3;
-        format!(r#"{open},"x":[{}0]}}"#, "[],".repeat(room)).into_bytes().into()
+        let count = (DESCRIPTION_BYTES_MAX - short.len() - r#","x":[0]"#.len()) / 3;
+        format!(r#"{open},"x":[{}0]}}"#, "[],".repeat(count)).into_bytes().into()
     }
 
     fn registration(&self, owner: Address, length: usize) -> eyre::Result<Bytes> {
@@ -114,26 +114,26 @@ fn sign(signer: &PrivateKeySigner, digest: B256) -> eyre::Result<Bytes> {
     Ok(signer.sign_hash_sync(&digest)?.as_bytes().to_vec().into())
 }
 
-/// All functions but `resume` and `wake`, which take up what a callback or an action left. Those that take value are called
-/// without.
-pub(super) fn cases(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
-    let mut cases = registry(machine.caller)?;
-    cases.extend(messages(machine)?);
-    cases.extend(super::fleets::cases(machine)?);
-    cases.extend(requests(machine)?);
+/// Returns the cases for all functions except `resume` and `resumeTrigger`, which require a failed callback or action.
+/// Payable functions are called without value.
+pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
+    let mut cases = registry(bench.caller)?;
+    cases.extend(messages(bench)?);
+    cases.extend(super::fleets::cases(bench)?);
+    cases.extend(requests(bench)?);
     cases.extend(triggers());
     let account = |n: u64| Address::from_word(keccak256(n.to_be_bytes()));
     let fund = (0..400).map(|n| IThings::fundCall { account: account(n) }.abi_encode().into());
     let balance_of = (0..400).map(|n| IThings::balanceOfCall { account: account(n) }.abi_encode().into());
-    cases.push(Case::new("things.fund", "nothing", Loop::Load, TO).calls(50, fund));
-    cases.push(Case::new("things.balanceOf", "", Loop::Load, TO).calls(50, balance_of));
+    cases.push(GasCase::new("things.fund", "no value", StorageLoop::Load, TO).calls(50, fund));
+    cases.push(GasCase::new("things.balanceOf", "", StorageLoop::Load, TO).calls(50, balance_of));
     let withdraw = (0..400).map(|n| IThings::withdrawCall { to: account(n), value: U256::ZERO }.abi_encode().into());
-    cases.push(Case::new("things.withdraw", "nothing", Loop::Load, TO).calls(50, withdraw));
-    cases.extend(fetches(machine)?);
+    cases.push(GasCase::new("things.withdraw", "no value", StorageLoop::Load, TO).calls(50, withdraw));
+    cases.extend(fetches(bench)?);
     Ok(cases)
 }
 
-fn registry(owner: Address) -> eyre::Result<Vec<Case>> {
+fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
     let devices = (1_000..1_000 + THINGS).map(Device::new).collect::<eyre::Result<Vec<_>>>()?;
     let full = |from: u64| {
         (from..from + THINGS)
@@ -151,7 +151,7 @@ fn registry(owner: Address) -> eyre::Result<Vec<Case>> {
     };
     let gateways: Vec<_> =
         (0..REQUEST_GATEWAYS_MAX as u64).map(|n| Address::from_word(keccak256(n.to_be_bytes()))).collect();
-    let case = |function, input: &str, against| Case::new(function, input, against, TO);
+    let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     let update = |device: &Device| {
         let description = device.description(DESCRIPTION_BYTES_MAX);
         IThings::updateCall { thing: device.thing(), description }.abi_encode()
@@ -168,27 +168,27 @@ fn registry(owner: Address) -> eyre::Result<Vec<Case>> {
     let grant_of = |device: &Device| IThings::grantOfCall { thing: device.thing(), consumer: owner }.abi_encode();
     let transfer = |device: &Device| IThings::transferThingCall { thing: device.thing(), owner }.abi_encode();
     Ok(vec![
-        case("things.register", "small", Loop::Fill).calls(16, register),
-        case("things.register", "8 KiB", Loop::Fill).calls(8, full(2_000)?),
-        case("things.register", "8 KiB of lists", Loop::Fill).calls(8, crowded),
-        case("things.update", "8 KiB", Loop::Overwrite).calls(8, each(&update)),
-        case("things.assignGateways", "64", Loop::Fill).calls(4, each(&assign)),
-        case("things.grant", "", Loop::Fill).calls(32, each(&grant)),
-        case("things.thingOf", "8 KiB", Loop::Load)
+        case("things.register", "small", StorageLoop::Fill).calls(16, register),
+        case("things.register", "8 KiB", StorageLoop::Fill).calls(8, full(2_000)?),
+        case("things.register", "8 KiB of lists", StorageLoop::Fill).calls(8, crowded),
+        case("things.update", "8 KiB", StorageLoop::Overwrite).calls(8, each(&update)),
+        case("things.assignGateways", "64", StorageLoop::Fill).calls(4, each(&assign)),
+        case("things.grant", "", StorageLoop::Fill).calls(32, each(&grant)),
+        case("things.thingOf", "8 KiB", StorageLoop::Load)
             .calls(16, each(&|device| IThings::thingOfCall { thing: device.thing() }.abi_encode())),
-        case("things.gatewaysOf", "64", Loop::Load)
+        case("things.gatewaysOf", "64", StorageLoop::Load)
             .calls(16, each(&|device| IThings::gatewaysOfCall { thing: device.thing() }.abi_encode())),
-        case("things.grantOf", "", Loop::Load).calls(16, each(&grant_of)),
-        case("things.rotateKey", "", Loop::Overwrite).calls(32, each(&rotate)),
-        case("things.transferThing", "", Loop::Overwrite).calls(32, each(&transfer)),
-        case("things.retire", "", Loop::Overwrite)
+        case("things.grantOf", "", StorageLoop::Load).calls(16, each(&grant_of)),
+        case("things.rotateKey", "", StorageLoop::Overwrite).calls(32, each(&rotate)),
+        case("things.transferThing", "", StorageLoop::Overwrite).calls(32, each(&transfer)),
+        case("things.retire", "", StorageLoop::Overwrite)
             .calls(32, each(&|device| IThings::retireCall { thing: device.thing() }.abi_encode())),
     ])
 }
 
-fn messages(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
+fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let device = Device::new(1)?;
-    machine.call(TO, &[device.registration(machine.caller, 0)?], 1)?;
+    bench.call(TO, &[device.registration(bench.caller, 0)?], 1)?;
     let publish = |from: u64, length: usize, count: u64| -> eyre::Result<Vec<Bytes>> {
         let call = |n| Ok(IThings::publishCall { message: device.message(n, bytes(n, length))? }.abi_encode().into());
         (from..from + count).map(call).collect()
@@ -198,24 +198,24 @@ fn messages(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
         let messages = messages.collect::<eyre::Result<_>>()?;
         Ok(IThings::publishBatchCall { messages }.abi_encode().into())
     };
-    let most = BATCH_MESSAGES_MAX as u64;
-    let batches = (0..6).map(|n| batch((n + 10) * most, 32, most)).collect::<eyre::Result<Vec<_>>>()?;
-    // The first is accepted; the others are skipped before their signature is looked at.
-    let skipped = (0..6).map(|_| batch(10 * most, 32, most)).collect::<eyre::Result<Vec<_>>>()?;
+    let batch_size = BATCH_MESSAGES_MAX as u64;
+    let batches = (0..6).map(|n| batch((n + 10) * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
+    // These batches repeat published messages, which are skipped before their signatures are verified.
+    let skipped = (0..6).map(|_| batch(10 * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
     let is_published = (0..2_000).map(|sequence| {
         IThings::isPublishedCall { thing: device.thing(), sequence: sequence << 8 }.abi_encode().into()
     });
-    let case = |function, input: &str, against| Case::new(function, input, against, TO);
+    let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     Ok(vec![
-        case("things.publish", "32 bytes", Loop::Overwrite).calls(50, publish(0, 32, 400)?),
-        case("things.publish", "24 KiB", Loop::Overwrite).calls(5, publish(400, PAYLOAD_BYTES_MAX, 80)?),
-        case("things.publishBatch", "256 messages", Loop::Overwrite).calls(1, batches),
-        case("things.publishBatch", "256 skipped", Loop::Load).calls(1, skipped),
-        case("things.isPublished", "", Loop::Load).calls(200, is_published),
+        case("things.publish", "32 bytes", StorageLoop::Overwrite).calls(50, publish(0, 32, 400)?),
+        case("things.publish", "24 KiB", StorageLoop::Overwrite).calls(5, publish(400, PAYLOAD_BYTES_MAX, 80)?),
+        case("things.publishBatch", "256 messages", StorageLoop::Overwrite).calls(1, batches),
+        case("things.publishBatch", "256 skipped", StorageLoop::Load).calls(1, skipped),
+        case("things.isPublished", "", StorageLoop::Load).calls(200, is_published),
     ])
 }
 
-fn requests(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
+fn requests(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let gateways = (0..REQUEST_GATEWAYS_MAX as u64)
         .map(|n| Ok(PrivateKeySigner::from_bytes(&keccak256((n, "gateway").abi_encode()))?))
         .collect::<eyre::Result<Vec<_>>>()?;
@@ -223,10 +223,10 @@ fn requests(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
     let devices = [Device::new(2)?, Device::new(3)?];
     for device in &devices {
         let accounts = gateways.iter().map(|gateway| gateway.address()).collect();
-        before.push(device.registration(machine.caller, 0)?);
+        before.push(device.registration(bench.caller, 0)?);
         before.push(IThings::assignGatewaysCall { thing: device.thing(), gateways: accounts }.abi_encode().into());
     }
-    machine.call(TO, &before, 1)?;
+    bench.call(TO, &before, 1)?;
     let [small, large] = &devices;
     let ids = 1..=REQUESTS;
     let request = |device: &Device, input: usize| -> Vec<Bytes> {
@@ -241,12 +241,13 @@ fn requests(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
         let signature = sign(gateway, digest(&Custody { requestId: id }, CHAIN_ID))?;
         Ok(IThings::queueCall { requestId: id, signature }.abi_encode().into())
     });
-    // More than two thirds of the gateways say that the thing cannot be reached.
+    // More than two thirds of the gateways report that the thing is unreachable.
     let signers = gateways.get(..gateways.len() * 2 / 3 + 1).unwrap_or_default();
     let report = (1..=REQUESTS / 2).map(|id| {
         let id = U256::from(id);
-        let answers = signers.iter().map(|signer| answer(signer, id)).collect::<eyre::Result<Vec<_>>>()?;
-        let proof = (machine.caller, answers).abi_encode_params().into();
+        let responses =
+            signers.iter().map(|signer| unreachable_response(signer, id)).collect::<eyre::Result<Vec<_>>>()?;
+        let proof = (bench.caller, responses).abi_encode_params().into();
         Ok(IThings::reportCall { requestId: id, code: UNREACHABLE, result: Bytes::new(), proof }.abi_encode().into())
     });
     let custody = custody.collect::<eyre::Result<Vec<_>>>()?;
@@ -256,46 +257,47 @@ fn requests(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
     let quote = IThings::quoteCall { request_: read(large, REQUEST_INPUT_BYTES_MAX) }.abi_encode();
     let pending =
         IThings::pendingCall { thing: small.thing(), cursor: U256::ZERO, limit: U256::from(256) }.abi_encode();
-    let case = |function, input: &str, against| Case::new(function, input, against, TO);
-    let of = |id| IThings::requestOfCall { requestId: id + U256::from(REQUESTS) }.abi_encode();
+    let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
+    let request_of = |id| IThings::requestOfCall { requestId: id + U256::from(REQUESTS) }.abi_encode();
     Ok(vec![
-        case("things.quote", "8 KiB", Loop::Load).calls(1, vec![quote.into(); 60]),
-        case("things.request", "small", Loop::Fill).calls(5, request(small, 0)),
-        case("things.request", "8 KiB", Loop::Fill).calls(5, request(large, REQUEST_INPUT_BYTES_MAX)),
-        case("things.requestOf", "8 KiB", Loop::Load).calls(10, each(&of)),
-        case("things.statusOf", "", Loop::Load)
+        case("things.quote", "8 KiB", StorageLoop::Load).calls(1, vec![quote.into(); 60]),
+        case("things.request", "small", StorageLoop::Fill).calls(5, request(small, 0)),
+        case("things.request", "8 KiB", StorageLoop::Fill).calls(5, request(large, REQUEST_INPUT_BYTES_MAX)),
+        case("things.requestOf", "8 KiB", StorageLoop::Load).calls(10, each(&request_of)),
+        case("things.statusOf", "", StorageLoop::Load)
             .calls(40, each(&|id| IThings::statusOfCall { requestId: id }.abi_encode())),
-        case("things.resultOf", "none", Loop::Load)
+        case("things.resultOf", "none", StorageLoop::Load)
             .calls(40, each(&|id| IThings::resultOfCall { requestId: id }.abi_encode())),
-        case("things.pending", &format!("{REQUESTS} requests"), Loop::Load).calls(1, vec![pending.into(); 40]),
-        case("things.queue", "", Loop::Overwrite).calls(20, custody),
-        case("things.report", "43 signatures", Loop::Overwrite).calls(5, report),
-        case("things.cancel", "", Loop::Overwrite).calls(20, cancel),
+        case("things.pending", &format!("{REQUESTS} requests"), StorageLoop::Load).calls(1, vec![pending.into(); 40]),
+        case("things.queue", "", StorageLoop::Overwrite).calls(20, custody),
+        case("things.report", "43 signatures", StorageLoop::Overwrite).calls(5, report),
+        case("things.cancel", "", StorageLoop::Overwrite).calls(20, cancel),
     ])
 }
 
-/// Requests of the Contract Database.
-fn fetches(machine: &mut Machine) -> eyre::Result<Vec<Case>> {
+/// Returns the cases for the Contract Database functions that create requests.
+fn fetches(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let device = Device::new(4)?;
-    let gateways = vec![machine.voter];
+    let gateways = vec![bench.voter];
     let (kind, policy) = (IContractDatabase::ProviderKind::Signed, Bytes::new());
     let set = IContractDatabase::setProviderCall { kind, thing: device.thing(), keys: vec![cose_key(1)?], policy };
     let assign = IThings::assignGatewaysCall { thing: device.thing(), gateways };
-    machine.call(TO, &[device.registration(machine.caller, 0)?, assign.abi_encode().into()], 1)?;
-    machine.call(CONTRACT_DATABASE_ADDRESS, &[set.abi_encode().into()], 1)?;
-    let provider = keccak256((machine.caller, U256::from(kind as u8), device.thing()).abi_encode());
-    let request = IThings::Request { agreement: Agreement::Gateway, minGateways: 1, ..read(&device, 0) };
+    bench.call(TO, &[device.registration(bench.caller, 0)?, assign.abi_encode().into()], 1)?;
+    bench.call(CONTRACT_DATABASE_ADDRESS, &[set.abi_encode().into()], 1)?;
+    let provider = keccak256((bench.caller, U256::from(kind as u8), device.thing()).abi_encode());
+    let request = IThings::Request { aggregation: Aggregation::Gateway, minGateways: 1, ..read(&device, 0) };
     let fetch = IContractDatabase::fetchCall { provider, request: request.clone() };
     let cid = identifier(Codec::Raw, HashFunction::Sha2_256, b"a file")?.into();
     let fetch_content = IContractDatabase::fetchContentCall { cid, offset: 0, length: 6, request };
     let [fetch, fetch_content] = [fetch.abi_encode(), fetch_content.abi_encode()].map(Bytes::from);
     let case = |function, call| {
-        Case::new(function, "", Loop::Fill, CONTRACT_DATABASE_ADDRESS).calls(10, vec![call; REQUESTS as usize])
+        GasCase::new(function, "", StorageLoop::Fill, CONTRACT_DATABASE_ADDRESS)
+            .calls(10, vec![call; REQUESTS as usize])
     };
     Ok(vec![case("database.fetch", fetch), case("database.fetchContent", fetch_content)])
 }
 
-/// A request without a callback for failures, so that nothing else becomes due.
+/// Returns a request without a failure callback, so that no call is scheduled.
 fn read(device: &Device, input: usize) -> IThings::Request {
     IThings::Request {
         thing: device.thing(),
@@ -303,7 +305,7 @@ fn read(device: &Device, input: usize) -> IThings::Request {
         affordance: "temp".into(),
         input: bytes(1, input),
         mappingId: B256::ZERO,
-        agreement: Agreement::Identical,
+        aggregation: Aggregation::Identical,
         minGateways: 4,
         deadline: LATER,
         maxAttempts: 3,
@@ -315,10 +317,11 @@ fn read(device: &Device, input: usize) -> IThings::Request {
     }
 }
 
-fn answer(signer: &PrivateKeySigner, id: U256) -> eyre::Result<SignedAnswer> {
+fn unreachable_response(signer: &PrivateKeySigner, id: U256) -> eyre::Result<SignedResponse> {
     let result_hash = keccak256([]);
-    let signed = Answer { requestId: id, attempt: 1, code: UNREACHABLE, resultHash: result_hash, observedAtMs: 1_000 };
-    Ok(SignedAnswer {
+    let signed =
+        ThingResponse { requestId: id, attempt: 1, code: UNREACHABLE, resultHash: result_hash, observedAtMs: 1_000 };
+    Ok(SignedResponse {
         attempt: 1,
         code: UNREACHABLE,
         result: Bytes::new(),
@@ -328,7 +331,7 @@ fn answer(signer: &PrivateKeySigner, id: U256) -> eyre::Result<SignedAnswer> {
     })
 }
 
-fn triggers() -> Vec<Case> {
+fn triggers() -> Vec<GasCase> {
     let trigger = IThings::Trigger {
         kind: TriggerKind::AtTime,
         thing: B256::ZERO,
@@ -339,7 +342,7 @@ fn triggers() -> Vec<Case> {
         threshold: I256::ZERO,
         exponent: 0,
         hysteresis: U256::ZERO,
-        radiusMetres: 0,
+        radiusMeters: 0,
         maxAge: 0,
         firstTime: LATER,
         interval: 0,
@@ -348,13 +351,13 @@ fn triggers() -> Vec<Case> {
         actionGas: 100_000,
         maxFeePerGas: 0,
     };
-    let watch = IThings::watchCall { trigger }.abi_encode();
-    let of = (1..=200u64).map(|id| IThings::triggerOfCall { triggerId: U256::from(id) }.abi_encode().into());
-    let unwatch = (1..=200u64).map(|id| IThings::unwatchCall { triggerId: U256::from(id) }.abi_encode().into());
-    let case = |function, input: &str, against| Case::new(function, input, against, TO);
+    let create = IThings::createTriggerCall { trigger }.abi_encode();
+    let trigger_of = (1..=200u64).map(|id| IThings::triggerOfCall { triggerId: U256::from(id) }.abi_encode().into());
+    let delete = (1..=200u64).map(|id| IThings::deleteTriggerCall { triggerId: U256::from(id) }.abi_encode().into());
+    let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     vec![
-        case("things.watch", "a time", Loop::Fill).calls(25, vec![Bytes::from(watch); 200]),
-        case("things.triggerOf", "", Loop::Load).calls(25, of),
-        case("things.unwatch", "", Loop::Overwrite).calls(25, unwatch),
+        case("things.createTrigger", "timer", StorageLoop::Fill).calls(25, vec![Bytes::from(create); 200]),
+        case("things.triggerOf", "", StorageLoop::Load).calls(25, trigger_of),
+        case("things.deleteTrigger", "", StorageLoop::Overwrite).calls(25, delete),
     ]
 }

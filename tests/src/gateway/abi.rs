@@ -1,4 +1,4 @@
-//! What scenarios and stories call of the tests' contracts.
+//! The interfaces of the test contracts that the scenarios and the demo call.
 #![allow(missing_docs)]
 
 alloy_sol_types::sol! {

@@ -1,22 +1,22 @@
-//! Message brokers of others, between things and gateways.
+//! The third-party message brokers between devices and gateways.
 use super::{Mosquitto, RabbitMq};
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// Host of the broker in descriptions and in gateways' configurations.
+/// The broker's host name in Thing Descriptions and gateway configurations.
 pub const BROKER_HOST: &str = "broker.test";
 
-/// How things and gateways speak to their broker.
+/// The protocol that devices and gateways use to connect to their broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Protocol {
-    /// mosquitto
+pub enum BrokerProtocol {
+    /// MQTT, with Mosquitto
     Mqtt,
-    /// RabbitMQ
+    /// AMQP, with RabbitMQ
     Amqp,
 }
 
-impl Protocol {
-    /// Scheme of addresses.
+impl BrokerProtocol {
+    /// Returns the URL scheme.
     pub fn scheme(self) -> &'static str {
         match self {
             Self::Mqtt => "mqtt",
@@ -24,7 +24,7 @@ impl Protocol {
         }
     }
 
-    /// The form under which a gateway follows a topic, or a queue of that name, at the broker's port.
+    /// Returns a form that subscribes a gateway to a topic, or to the queue of that name, on the broker at `port`.
     pub fn form(self, port: u16, topic: &str) -> Value {
         match self {
             Self::Mqtt => json!({ "href": format!("mqtt://{BROKER_HOST}:{port}/{topic}"), "op": "subscribeevent" }),
@@ -35,29 +35,29 @@ impl Protocol {
     }
 }
 
-/// A real broker in a process of its own, with what it keeps on disk. Killed when dropped.
+/// A real broker with persistent storage, running as a child process. It is killed when dropped.
 #[derive(Debug)]
 pub enum Broker {
-    /// For MQTT.
+    /// The MQTT broker.
     Mosquitto(Mosquitto),
-    /// For AMQP.
+    /// The AMQP broker.
     RabbitMq(RabbitMq),
 }
 
 impl Broker {
-    /// Starts one with its files in a folder.
+    /// Starts a broker that stores its files in `dir`.
     ///
     /// # Errors
-    /// It is not installed, or does not answer.
-    pub async fn start(protocol: Protocol, folder: &Path) -> eyre::Result<Self> {
-        std::fs::create_dir_all(folder)?;
+    /// Returns an error if the broker is not installed or does not accept connections.
+    pub async fn start(protocol: BrokerProtocol, dir: &Path) -> eyre::Result<Self> {
+        std::fs::create_dir_all(dir)?;
         Ok(match protocol {
-            Protocol::Mqtt => Self::Mosquitto(Mosquitto::start(folder)?),
-            Protocol::Amqp => Self::RabbitMq(RabbitMq::start(folder).await?),
+            BrokerProtocol::Mqtt => Self::Mosquitto(Mosquitto::start(dir)?),
+            BrokerProtocol::Amqp => Self::RabbitMq(RabbitMq::start(dir).await?),
         })
     }
 
-    /// Where it listens, on 127.0.0.1.
+    /// Returns the broker's port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         match self {
             Self::Mosquitto(broker) => broker.port,
@@ -65,10 +65,10 @@ impl Broker {
         }
     }
 
-    /// Stops it as an operator does, and starts it again.
+    /// Stops the broker gracefully and starts it again.
     ///
     /// # Errors
-    /// It does not come back.
+    /// Returns an error if the broker fails to restart.
     pub async fn restart(&mut self) -> eyre::Result<()> {
         match self {
             Self::Mosquitto(broker) => broker.restart(),
@@ -76,10 +76,10 @@ impl Broker {
         }
     }
 
-    /// Publishes messages as a device does: each until the broker answers for it.
+    /// Publishes messages as a device would, and waits until the broker has acknowledged them.
     ///
     /// # Errors
-    /// The broker does not.
+    /// Returns an error if the broker does not acknowledge a message.
     pub async fn publish(&self, topic: &str, messages: Vec<Vec<u8>>) -> eyre::Result<()> {
         match self {
             Self::Mosquitto(broker) => broker.publish(topic, messages).await,

@@ -1,4 +1,4 @@
-//! An account that deploys and calls contracts, and looks at what came of it.
+//! A client that deploys and calls contracts from one account.
 use crate::{
     harness::{DEV_CHAIN_ID, Fees, Proof, Rpc, parse_quantity, sign},
     journey::{
@@ -18,35 +18,35 @@ const POLL: Duration = Duration::from_millis(10);
 const RECEIPT_MAX: Duration = Duration::from_secs(30);
 const GAS: u64 = 8_000_000;
 
-/// An account at one node.
+/// An account that sends transactions through one node and tracks its own nonce.
 #[derive(Debug)]
-pub struct Client {
-    /// The node.
+pub struct AccountClient {
+    /// The connection to the node.
     pub rpc: Rpc,
     key: PrivateKeySigner,
     nonce: u64,
 }
 
-impl Client {
-    /// The account of `key` at the node with this URL.
+impl AccountClient {
+    /// Creates a client for the account of `key` on the node at `url`.
     ///
     /// # Errors
-    /// The node does not answer.
+    /// Returns an error if the node does not respond.
     pub async fn new(url: &str, key: PrivateKeySigner) -> eyre::Result<Self> {
         let rpc = Rpc::new(url);
         let nonce = rpc.call("eth_getTransactionCount", json!([key.address(), "pending"])).await?;
         Ok(Self { rpc, key, nonce: parse_quantity(&nonce)?.to() })
     }
 
-    /// Its address.
+    /// Returns the account's address.
     pub fn address(&self) -> Address {
         self.key.address()
     }
 
-    /// Creates a contract; `code` is hexadecimal, and the constructor's arguments follow it.
+    /// Deploys a contract from hex-encoded creation code and ABI-encoded constructor arguments.
     ///
     /// # Errors
-    /// It fails.
+    /// Returns an error if the transaction fails.
     pub async fn deploy(&mut self, code: &str, arguments: Vec<u8>, value: U256) -> eyre::Result<Address> {
         let mut code = hex::decode(code.trim())?;
         code.extend(arguments);
@@ -55,39 +55,39 @@ impl Client {
         Ok(address)
     }
 
-    /// Calls a function, and waits for the receipt.
+    /// Sends a transaction that calls a function, and returns its receipt.
     ///
     /// # Errors
-    /// It reverts.
+    /// Returns an error if the transaction reverts.
     pub async fn call<C: SolCall>(&mut self, to: Address, call: &C, value: U256) -> eyre::Result<Value> {
         self.send(TxKind::Call(to), call.abi_encode().into(), value).await
     }
 
-    /// Calls a function of Thing Communication.
+    /// Sends a transaction to the Things precompile, and returns its receipt.
     ///
     /// # Errors
-    /// It reverts.
+    /// Returns an error if the transaction reverts.
     pub async fn things<C: SolCall>(&mut self, call: &C) -> eyre::Result<Value> {
         self.call(THINGS_ADDRESS, call, U256::ZERO).await
     }
 
-    /// Defines a model from its document (`contracts/models`). Returns its id.
+    /// Defines a model from a JSON document in the format of `contracts/models`, and returns its ID.
     ///
     /// # Errors
-    /// The chain refuses it.
+    /// Returns an error if the transaction reverts.
     ///
     /// # Panics
-    /// The document is none.
+    /// Panics if the document is not a valid model.
     pub async fn define_model(&mut self, document: &str) -> eyre::Result<B256> {
         let define = model_call(document);
         self.call(SEMANTICS_ADDRESS, &define, U256::ZERO).await?;
         Ok(definition_id(&define))
     }
 
-    /// Defines a mapping to a model. Returns its id.
+    /// Defines a mapping for a model, and returns its ID.
     ///
     /// # Errors
-    /// The chain refuses it.
+    /// Returns an error if the transaction reverts.
     pub async fn define_mapping(&mut self, model: B256, format: Format, program: &str) -> eyre::Result<B256> {
         let program = program.as_bytes().to_vec().into();
         let define = ISemantics::defineMappingCall { model, format, program };
@@ -95,22 +95,22 @@ impl Client {
         Ok(definition_id(&define))
     }
 
-    /// Defines a model from its document, and a mapping to it from JSON. Returns the ids of both.
+    /// Defines a model and a mapping for JSON payloads, and returns both IDs.
     ///
     /// # Errors
-    /// The chain refuses one.
+    /// Returns an error if a transaction reverts.
     ///
     /// # Panics
-    /// The model's document is none.
+    /// Panics if `model` is not a valid model document.
     pub async fn define(&mut self, model: &str, mapping: &str) -> eyre::Result<(B256, B256)> {
         let model = self.define_model(model).await?;
         Ok((model, self.define_mapping(model, Format::Json, mapping).await?))
     }
 
-    /// Calls a function several times, and waits for all receipts together.
+    /// Sends one transaction for each call, then waits for all receipts.
     ///
     /// # Errors
-    /// One reverts.
+    /// Returns an error if a transaction reverts.
     pub async fn call_all<C: SolCall>(&mut self, to: Address, calls: &[C]) -> eyre::Result<()> {
         let mut hashes = Vec::with_capacity(calls.len());
         for call in calls {
@@ -135,35 +135,35 @@ impl Client {
     }
 
     async fn receipt(&self, hash: B256) -> eyre::Result<Value> {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let receipt = self.rpc.call("eth_getTransactionReceipt", json!([hash])).await?;
             if !receipt.is_null() {
                 ensure!(receipt["status"] == "0x1", "a transaction reverted: {receipt}");
                 return Ok(receipt);
             }
-            if begun.elapsed() > RECEIPT_MAX {
-                bail!("{hash} has no receipt within {RECEIPT_MAX:?}");
+            if started.elapsed() > RECEIPT_MAX {
+                bail!("no receipt for {hash} within {RECEIPT_MAX:?}");
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// Asks a view function.
+    /// Calls a view function.
     ///
     /// # Errors
-    /// It reverts, or answers with something else.
+    /// Returns an error if the call reverts or its result cannot be decoded.
     pub async fn view<C: SolCall>(&self, to: Address, call: &C) -> eyre::Result<C::Return> {
         let data = Bytes::from(call.abi_encode());
-        let answer = self.rpc.call("eth_call", json!([{ "to": to, "data": data }, "latest"])).await?;
-        let bytes: Bytes = serde_json::from_value(answer)?;
+        let result = self.rpc.call("eth_call", json!([{ "to": to, "data": data }, "latest"])).await?;
+        let bytes: Bytes = serde_json::from_value(result)?;
         Ok(C::abi_decode_returns(&bytes)?)
     }
 
-    /// Waits until a view function's answer is as wanted.
+    /// Polls a view function until its result satisfies `wanted`, and returns the elapsed time.
     ///
     /// # Errors
-    /// It takes too long.
+    /// Returns an error if the timeout expires.
     pub async fn wait_for<C: SolCall>(
         &self,
         to: Address,
@@ -171,39 +171,39 @@ impl Client {
         time_max: Duration,
         wanted: impl Fn(&C::Return) -> bool,
     ) -> eyre::Result<Duration> {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
-            // A node that is being restarted answers later.
-            if let Ok(answer) = self.view(to, call).await
-                && wanted(&answer)
+            // Errors are retried, because the node may be restarting.
+            if let Ok(result) = self.view(to, call).await
+                && wanted(&result)
             {
-                return Ok(begun.elapsed());
+                return Ok(started.elapsed());
             }
-            if begun.elapsed() > time_max {
-                bail!("{} of {to} is not as wanted after {time_max:?}", C::SIGNATURE);
+            if started.elapsed() > time_max {
+                bail!("{} of {to} did not return the expected value within {time_max:?}", C::SIGNATURE);
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// Money of an account.
+    /// Returns the balance of an account.
     ///
     /// # Errors
-    /// The node does not answer.
+    /// Returns an error if the node does not respond.
     pub async fn balance(&self, account: Address) -> eyre::Result<U256> {
         parse_quantity(&self.rpc.call("eth_getBalance", json!([account, "latest"])).await?)
     }
 }
 
-/// A contract's slot as a node's `eth_getProof` proves it against the state root of the node's head.
+/// Returns the value of a storage slot, verified with `eth_getProof` against the state root of the node's latest block.
 ///
 /// # Errors
-/// The proof does not lead to the root.
+/// Returns an error if the proof is invalid.
 pub async fn proved_slot(rpc: &Rpc, contract: Address, slot: U256) -> eyre::Result<U256> {
     let block = rpc.call("eth_getBlockByNumber", json!(["latest", false])).await?;
     let root: B256 = block["stateRoot"].as_str().wrap_err("no stateRoot")?.parse()?;
     let slots = [B256::from(slot)];
-    let proof = Proof::ask(rpc, contract, &slots, &block["number"]).await?;
+    let proof = Proof::fetch(rpc, contract, &slots, &block["number"]).await?;
     proof.verify(root, contract, &slots)?;
     Ok(proof.storage_proof.first().wrap_err("no proof of the slot")?.value)
 }

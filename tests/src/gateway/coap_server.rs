@@ -1,4 +1,4 @@
-//! libcoap's server, a machine that is asked over CoAP.
+//! Runs libcoap's example server as a simulated CoAP device.
 use eyre::{Context, bail, ensure};
 use std::{
     fs,
@@ -13,40 +13,40 @@ const CLIENT: &str = "/usr/bin/coap-client-notls";
 const READY_MAX: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(50);
 
-/// A running server whose resources clients create. Killed when dropped.
+/// A running CoAP server on which clients can create resources. It is killed when dropped.
 #[derive(Debug)]
 pub struct CoapServer {
-    folder: PathBuf,
-    /// Where it listens, on 127.0.0.1.
+    dir: PathBuf,
+    /// The server's port on 127.0.0.1.
     pub port: u16,
     child: Child,
 }
 
 impl CoapServer {
-    /// Starts it, with what is put to it passing through a folder.
+    /// Starts the server. Payloads are passed to and from libcoap's client through files in `dir`.
     ///
     /// # Errors
-    /// It is not installed.
-    pub fn start(folder: &Path) -> eyre::Result<Self> {
-        fs::create_dir_all(folder)?;
+    /// Returns an error if libcoap is not installed.
+    pub fn start(dir: &Path) -> eyre::Result<Self> {
+        fs::create_dir_all(dir)?;
         let port = UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port();
         let mut command = Command::new(SERVER);
-        // -d: resources that clients may create.
+        // `-d` is the number of resources that clients may create.
         command.args(["-A", "127.0.0.1", "-p", &port.to_string(), "-d", "10"]);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let child =
-            child.wrap_err("libcoap's server cannot be started: `scripts/install-deps.sh --tests` installs it")?;
-        Ok(Self { folder: folder.to_owned(), port, child })
+            child.wrap_err("failed to start libcoap's server; install it with `scripts/install-deps.sh --tests`")?;
+        Ok(Self { dir: dir.to_owned(), port, child })
     }
 
-    /// From now on a resource says this.
+    /// Sets the content of a resource.
     ///
     /// # Errors
-    /// The server does not take it in time.
+    /// Returns an error if the server does not serve the new content in time.
     pub async fn put(&self, resource: &str, payload: &[u8]) -> eyre::Result<()> {
-        let file = self.folder.join("payload");
+        let file = self.dir.join("payload");
         fs::write(&file, payload)?;
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let mut command = Command::new(CLIENT);
             command.args(["-m", "put", "-B", "2", "-f"]).arg(&file);
@@ -55,16 +55,16 @@ impl CoapServer {
             if self.get(resource)? == payload {
                 return Ok(());
             }
-            if begun.elapsed() > READY_MAX {
-                bail!("libcoap's server does not take what is put to it on port {}", self.port);
+            if started.elapsed() > READY_MAX {
+                bail!("libcoap's server on port {} did not store the payload", self.port);
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
     fn get(&self, resource: &str) -> eyre::Result<Vec<u8>> {
-        let file = self.folder.join("answer");
-        // What an earlier question left is no answer to this one.
+        let file = self.dir.join("response");
+        // Remove the response to the previous request.
         let _ = fs::remove_file(&file);
         let mut command = Command::new(CLIENT);
         command.args(["-m", "get", "-B", "2", "-o"]).arg(&file);
@@ -75,7 +75,7 @@ impl CoapServer {
 
 impl Drop for CoapServer {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

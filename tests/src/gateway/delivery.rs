@@ -1,9 +1,10 @@
-//! Intermittent delivery: a confirmation that a dock publishes while everything between it and the contract fails.
+//! The delivery scenario. A dock publishes a confirmation while the link, the gateway, the broker and the node all
+//! fail.
 use super::{
-    Device, IDelivery, Protocol, Site,
+    BrokerProtocol, GatewayTestbed, IDelivery, SimulatedDevice,
     device::as_json,
     now_ms,
-    site::{WAIT, ether},
+    testbed::{WAIT, ether},
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolError, SolValue};
@@ -17,25 +18,25 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What a delivery costs, ether.
+/// The price of a delivery, in ether.
 const PRICE: u64 = 5;
-/// A deadline that is not reached, seconds from now.
+/// A deadline that the scenario never reaches, in seconds from now.
 const FAR: u64 = 3_600;
-/// One that is.
+/// A deadline that expires during the scenario, in seconds from now.
 const NEAR: u64 = 3;
 
-/// What came of it.
+/// The results of the delivery scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct DeliveryReport {
-    /// How the confirmation travelled.
-    pub protocol: Protocol,
-    /// From the mended link to the payment.
+    /// The protocol that carried the confirmation.
+    pub protocol: BrokerProtocol,
+    /// The time from restoring the link until the payment.
     pub paid_after: Duration,
-    /// From the start of the contract with the near deadline to the money's return.
+    /// The time from deploying the contract with the short deadline until the refund.
     pub refunded_after: Duration,
-    /// Altogether, with the start of all servers.
+    /// The total duration, including the startup of all servers.
     pub elapsed: Duration,
-    /// Of that, the broker's own start and restart.
+    /// The part of the total that the broker took to start and restart.
     pub broker: Duration,
 }
 
@@ -43,87 +44,86 @@ impl fmt::Display for DeliveryReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { protocol, paid_after, refunded_after, elapsed, broker } = self;
         let [paid, refunded, all, broker] = [paid_after, refunded_after, elapsed, broker].map(Duration::as_secs_f64);
+        write!(f, "{protocol:?}: paid once, {paid:.2} s after the link was restored; an unconfirmed delivery was ")?;
         write!(
             f,
-            "{protocol:?}: paid once, {paid:.2} s after the link was mended; a silent dock's buyer has his money "
-        )?;
-        write!(
-            f,
-            "after {refunded:.2} s (deadline {NEAR} s); all in {all:.1} s, of which the broker's start and restart took {broker:.1} s"
+            "refunded after {refunded:.2} s (deadline {NEAR} s); total {all:.1} s, including {broker:.1} s of \
+             broker startup"
         )
     }
 }
 
-/// Runs it.
+/// Runs the delivery scenario.
 ///
 /// # Errors
-/// Somebody is paid too often, too little or not at all.
-pub async fn intermittent_delivery(folder: &Path, protocol: Protocol) -> eyre::Result<DeliveryReport> {
-    let begun = Instant::now();
-    let mut site = Site::start(folder, protocol).await?;
-    let (dock, silent) = (Device::new("dock"), Device::new("silent-dock"));
-    site.register(&[&dock, &silent]).await?;
-    let delivery = begin(&mut site, &dock, FAR).await?;
+/// Returns an error if a payment or refund is missing, repeated or has the wrong amount.
+pub async fn intermittent_delivery(dir: &Path, protocol: BrokerProtocol) -> eyre::Result<DeliveryReport> {
+    let started = Instant::now();
+    let mut testbed = GatewayTestbed::start(dir, protocol).await?;
+    let (dock, silent) = (SimulatedDevice::new("dock"), SimulatedDevice::new("silent-dock"));
+    testbed.register(&[&dock, &silent]).await?;
+    let delivery = start_escrow(&mut testbed, &dock, FAR).await?;
 
-    // The dock confirms while the link is cut; then gateway, broker and node fail, and come back before the link does.
-    site.link.cut();
+    // The dock confirms while the link is down. The gateway, the broker and the node then restart before the link is
+    // restored.
+    testbed.link.cut();
     let signed = dock.signed(1, now_ms(), B256::ZERO, b"42 pallets, complete");
     let confirmation = as_json(&signed);
-    site.publish(std::slice::from_ref(&confirmation)).await?;
-    site.gateway.kill()?;
+    testbed.publish(std::slice::from_ref(&confirmation)).await?;
+    testbed.gateway.kill()?;
     let restarting = Instant::now();
-    site.broker.restart().await?;
-    let broker = site.broker_started_after + restarting.elapsed();
-    site.restart_node().await?;
-    site.gateway.start_again().await?;
-    ensure!(paid(&site, delivery).await?.is_zero(), "paid before anybody could know");
-    site.link.mend();
+    testbed.broker.restart().await?;
+    let broker = testbed.broker_started_after + restarting.elapsed();
+    testbed.restart_node().await?;
+    testbed.gateway.restart().await?;
+    ensure!(paid(&testbed, delivery).await?.is_zero(), "the supplier was paid while the link was down");
+    testbed.link.restore();
     let payments = IDelivery::paymentsCall {};
-    let paid_after = site.owner.wait_for(delivery, &payments, WAIT, |count| *count == U256::ONE).await?;
-    site.ensure_earned(PRICE, "the supplier did not get the price").await?;
+    let paid_after = testbed.owner.wait_for(delivery, &payments, WAIT, |count| *count == U256::ONE).await?;
+    testbed.ensure_earned(PRICE, "the supplier was not paid").await?;
 
-    // The same confirmation again, through the broker and from anybody: nothing.
-    site.gateway.kill()?;
-    site.publish(&[confirmation.clone(), confirmation.clone()]).await?;
-    site.gateway.start_again().await?;
-    site.tell(std::slice::from_ref(&confirmation)).await?;
-    ensure!(paid(&site, delivery).await? == U256::ONE, "paid again");
-    site.ensure_earned(PRICE, "the supplier got more than the price").await?;
-    ensure_replayed(&site, signed).await?;
+    // A replayed confirmation has no effect, whether it comes through the broker or in a direct call.
+    testbed.gateway.kill()?;
+    testbed.publish(&[confirmation.clone(), confirmation.clone()]).await?;
+    testbed.gateway.restart().await?;
+    testbed.publish_and_wait(std::slice::from_ref(&confirmation)).await?;
+    ensure!(paid(&testbed, delivery).await? == U256::ONE, "the supplier was paid twice");
+    testbed.ensure_earned(PRICE, "the supplier was overpaid").await?;
+    ensure_replayed(&testbed, signed).await?;
 
-    // A confirmation that does not come in time: the buyer has the money back, and a later one changes nothing.
-    let started = Instant::now();
-    let lost = begin(&mut site, &silent, NEAR).await?;
+    // Without a confirmation before the deadline, the buyer is refunded. A late confirmation has no effect.
+    let deployed = Instant::now();
+    let lost = start_escrow(&mut testbed, &silent, NEAR).await?;
     let refunds = IDelivery::refundsCall {};
-    site.owner.wait_for(lost, &refunds, WAIT, |count| *count == U256::ONE).await?;
-    let refunded_after = started.elapsed();
-    ensure!(site.owner.balance(lost).await?.is_zero(), "the contract keeps the money");
-    site.tell(&[silent.message(1, b"42 pallets, late")]).await?;
-    ensure!(paid(&site, lost).await?.is_zero(), "a confirmation after the refund is paid");
-    ensure!(site.owner.view(lost, &refunds).await? == U256::ONE, "refunded again");
-    site.ensure_earned(PRICE, "the supplier got more than the price").await?;
-    Ok(DeliveryReport { protocol, paid_after, refunded_after, elapsed: begun.elapsed(), broker })
+    testbed.owner.wait_for(lost, &refunds, WAIT, |count| *count == U256::ONE).await?;
+    let refunded_after = deployed.elapsed();
+    ensure!(testbed.owner.balance(lost).await?.is_zero(), "the contract did not refund its balance");
+    testbed.publish_and_wait(&[silent.message(1, b"42 pallets, late")]).await?;
+    ensure!(paid(&testbed, lost).await?.is_zero(), "a confirmation after the refund was paid");
+    ensure!(testbed.owner.view(lost, &refunds).await? == U256::ONE, "the buyer was refunded twice");
+    testbed.ensure_earned(PRICE, "the supplier was overpaid").await?;
+    Ok(DeliveryReport { protocol, paid_after, refunded_after, elapsed: started.elapsed(), broker })
 }
 
-/// A contract with the price that waits for a dock, for so many seconds.
-async fn begin(site: &mut Site, dock: &Device, seconds: u64) -> eyre::Result<Address> {
-    let arguments = (site.supplier, dock.id(), now_ms() / 1_000 + seconds).abi_encode_params();
+/// Deploys and starts an escrow contract that waits `seconds` for the dock's confirmation.
+async fn start_escrow(testbed: &mut GatewayTestbed, dock: &SimulatedDevice, seconds: u64) -> eyre::Result<Address> {
+    let arguments = (testbed.supplier, dock.id(), now_ms() / 1_000 + seconds).abi_encode_params();
     let code = include_str!("../../contracts/Delivery.hex");
-    let contract = site.deploy(code, arguments, PRICE, &[dock]).await?;
-    site.owner.call(contract, &IDelivery::beginCall {}, ether(1)).await?;
+    let contract = testbed.deploy(code, arguments, PRICE, &[dock]).await?;
+    testbed.owner.call(contract, &IDelivery::beginCall {}, ether(1)).await?;
     Ok(contract)
 }
 
-async fn paid(site: &Site, delivery: Address) -> eyre::Result<U256> {
-    site.owner.view(delivery, &IDelivery::paymentsCall {}).await
+async fn paid(testbed: &GatewayTestbed, delivery: Address) -> eyre::Result<U256> {
+    testbed.owner.view(delivery, &IDelivery::paymentsCall {}).await
 }
 
-/// The chain refuses a message that it has, whoever brings it.
-async fn ensure_replayed(site: &Site, message: IThings::Message) -> eyre::Result<()> {
+/// Checks that the chain rejects an already published message, whoever submits it.
+async fn ensure_replayed(testbed: &GatewayTestbed, message: IThings::Message) -> eyre::Result<()> {
     let data = Bytes::from(IThings::publishCall { message }.abi_encode());
-    let refused = site.owner.rpc.call("eth_call", json!([{ "to": THINGS_ADDRESS, "data": data }, "latest"])).await;
+    let result = testbed.owner.rpc.call("eth_call", json!([{ "to": THINGS_ADDRESS, "data": data }, "latest"])).await;
     let selector = hex::encode(IThings::Replayed::SELECTOR);
-    let text = format!("{refused:?}");
-    ensure!(refused.is_err() && text.contains(&selector), "a duplicate is not refused as replayed: {text}");
+    let text = format!("{result:?}");
+    ensure!(result.is_err() && text.contains(&selector), "a duplicate was not rejected with `Replayed`: {text}");
     Ok(())
 }

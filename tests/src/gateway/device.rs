@@ -1,5 +1,5 @@
-//! A thing: its key, its description, and what it signs.
-use super::Client;
+//! A simulated device with a key and a Thing Description, which signs its messages.
+use super::AccountClient;
 use crate::harness::DEV_CHAIN_ID;
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use alloy_signer::SignerSync;
@@ -8,47 +8,47 @@ use pervade_contracts::{DeviceMessage, IThings, Register, digest};
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A grant that does not end.
+/// The expiry of a grant that never expires.
 const FOREVER: u64 = u64::MAX;
 
-/// A thing with a secp256k1 key.
+/// A simulated device with a secp256k1 key.
 #[derive(Debug, Clone)]
-pub struct Device {
+pub struct SimulatedDevice {
     name: String,
     key: PrivateKeySigner,
 }
 
-impl Device {
-    /// The thing `urn:dev:NAME`.
+impl SimulatedDevice {
+    /// Creates the device `urn:dev:NAME`, with a key that is derived from its name.
     pub fn new(name: &str) -> Self {
         let key = PrivateKeySigner::from_bytes(&keccak256(name)).expect("a hash is a key");
         Self { name: name.to_owned(), key }
     }
 
-    /// Its id in descriptions.
+    /// Returns the `id` of the device's Thing Description.
     pub fn urn(&self) -> String {
         format!("urn:dev:{}", self.name)
     }
 
-    /// Its id on the chain.
+    /// Returns the device's on-chain thing ID.
     pub fn id(&self) -> B256 {
         keccak256(self.urn())
     }
 
-    /// Its public key, 33 bytes.
+    /// Returns the compressed public key (33 bytes).
     pub fn public_key(&self) -> Vec<u8> {
         self.key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec()
     }
 
-    /// Its signature of a digest, 65 bytes.
+    /// Signs a digest and returns the 65-byte signature.
     ///
     /// # Errors
-    /// Never, with a key in memory.
+    /// Returns an error if signing fails, which does not happen with an in-memory key.
     pub fn sign(&self, digest: B256) -> eyre::Result<Vec<u8>> {
         Ok(self.key.sign_hash_sync(&digest)?.as_bytes().to_vec())
     }
 
-    /// Its description: these affordances, and what every description has.
+    /// Returns a Thing Description with the mandatory fields and the given affordances.
     pub fn description(&self, affordances: &Value) -> Bytes {
         let mut description = json!({
             "@context": "https://www.w3.org/2022/wot/td/v1.1",
@@ -63,11 +63,11 @@ impl Device {
         description.to_string().into_bytes().into()
     }
 
-    /// The call by which a client registers it as its owner.
+    /// Returns the call with which `owner` registers the device.
     ///
     /// # Errors
-    /// Never, with a key in memory.
-    pub fn registration(&self, owner: &Client, affordances: &Value) -> eyre::Result<IThings::registerCall> {
+    /// Returns an error if signing fails, which does not happen with an in-memory key.
+    pub fn registration(&self, owner: &AccountClient, affordances: &Value) -> eyre::Result<IThings::registerCall> {
         let signed = Register { id: self.urn(), owner: owner.address() };
         Ok(IThings::registerCall {
             id: self.urn(),
@@ -78,40 +78,45 @@ impl Device {
         })
     }
 
-    /// Registers it with a client as its owner, served by these gateways.
+    /// Registers the device for `owner` and assigns its gateways.
     ///
     /// # Errors
-    /// The chain refuses it.
-    pub async fn register(&self, owner: &mut Client, affordances: &Value, gateways: &[Address]) -> eyre::Result<()> {
+    /// Returns an error if a transaction reverts.
+    pub async fn register(
+        &self,
+        owner: &mut AccountClient,
+        affordances: &Value,
+        gateways: &[Address],
+    ) -> eyre::Result<()> {
         let registration = self.registration(owner, affordances)?;
         owner.things(&registration).await?;
         let assign = IThings::assignGatewaysCall { thing: self.id(), gateways: gateways.to_vec() };
         owner.things(&assign).await.map(drop)
     }
 
-    /// Lets a contract do everything with it.
+    /// Grants `consumer` all operations on the device.
     ///
     /// # Errors
-    /// The chain refuses it.
-    pub async fn grant(&self, owner: &mut Client, consumer: Address) -> eyre::Result<()> {
+    /// Returns an error if the transaction reverts.
+    pub async fn grant(&self, owner: &mut AccountClient, consumer: Address) -> eyre::Result<()> {
         let grant = IThings::grantCall { thing: self.id(), consumer, operations: 0b1111, expiry: FOREVER };
         owner.things(&grant).await.map(drop)
     }
 
-    /// A message of now, without a mapping.
+    /// Returns a signed JSON message with the current time and no mapping.
     pub fn message(&self, sequence: u64, payload: &[u8]) -> Value {
-        self.say(sequence, now_ms(), B256::ZERO, payload)
+        self.signed_json(sequence, now_ms(), B256::ZERO, payload)
     }
 
-    /// A message, signed, as it travels in JSON.
-    pub fn say(&self, sequence: u64, observed_at_ms: u64, mapping_id: B256, payload: &[u8]) -> Value {
+    /// Returns a signed message in the JSON format that gateways accept.
+    pub fn signed_json(&self, sequence: u64, observed_at_ms: u64, mapping_id: B256, payload: &[u8]) -> Value {
         as_json(&self.signed(sequence, observed_at_ms, mapping_id, payload))
     }
 
-    /// A message, signed, as the chain takes it.
+    /// Returns a signed message as the ABI struct that the Things precompile accepts.
     ///
     /// # Panics
-    /// Never: a key in memory signs.
+    /// Panics if signing fails, which does not happen with an in-memory key.
     pub fn signed(&self, sequence: u64, observed_at_ms: u64, mapping_id: B256, payload: &[u8]) -> IThings::Message {
         let signed = DeviceMessage {
             thing: self.id(),
@@ -132,7 +137,7 @@ impl Device {
     }
 }
 
-/// A message as it travels in JSON.
+/// Encodes a message in the JSON format that gateways accept.
 pub(super) fn as_json(message: &IThings::Message) -> Value {
     json!({
         "thing": message.thing,
@@ -144,7 +149,7 @@ pub(super) fn as_json(message: &IThings::Message) -> Value {
     })
 }
 
-/// Unix milliseconds.
+/// Returns the current Unix time in milliseconds.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

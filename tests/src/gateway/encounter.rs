@@ -1,7 +1,7 @@
-//! Encounter: a delivery where no satellite reaches, proved by two devices that heard each other's nonces.
+//! The encounter scenario. Two devices without satellite positioning prove a delivery by signing each other's nonces.
 use super::{
-    Device, Protocol, Site, now_ms,
-    site::{WAIT, ether},
+    BrokerProtocol, GatewayTestbed, SimulatedDevice, now_ms,
+    testbed::{WAIT, ether},
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolValue;
@@ -9,111 +9,130 @@ use eyre::ensure;
 use serde_json::{Value, json};
 use std::{fmt, path::Path, time::Duration};
 
-/// What the delivery costs, ether.
+/// The price of the delivery, in ether.
 const PRICE: u64 = 2;
-/// Older than the contract takes, milliseconds.
+/// An age that exceeds the contract's limit, in milliseconds.
 const STALE_MS: u64 = 31_000;
 
 alloy_sol_types::sol! {
-    /// What the scenario calls of `Encounter.sol`.
+    /// The functions of `Encounter.sol` that the scenario calls.
     contract IEncounter {
         function arm() external payable;
         function delivered() external view returns (bool);
     }
 }
 
-/// What came of it.
+/// The results of the encounter scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct EncounterReport {
-    /// From both messages at the broker to the supplier's money.
+    /// The time from publishing both messages until the supplier is paid.
     pub paid_after: Duration,
-    /// Messages of both devices.
+    /// The total number of messages from both devices.
     pub messages: u64,
 }
 
 impl fmt::Display for EncounterReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.paid_after.as_secs_f64();
-        write!(f, "{} messages, one encounter, paid {seconds:.2} s after it", self.messages)
+        write!(f, "{} messages, one encounter, paid {seconds:.2} s later", self.messages)
     }
 }
 
-/// Runs it.
+/// Runs the encounter scenario.
 ///
 /// # Errors
-/// Something else than an encounter is taken for one, or an encounter is not.
-pub async fn encounter(folder: &Path) -> eyre::Result<EncounterReport> {
-    let mut site = Site::start(folder, Protocol::Mqtt).await?;
+/// Returns an error if the contract accepts a false encounter or misses the real one.
+pub async fn encounter(dir: &Path) -> eyre::Result<EncounterReport> {
+    let mut testbed = GatewayTestbed::start(dir, BrokerProtocol::Mqtt).await?;
     let model = include_str!("../../../contracts/examples/encounter.model.json");
     let mapping = include_str!("../../../contracts/examples/encounter.mapping.json");
-    let (model, mapping) = site.owner.define(model, mapping).await?;
-    let (courier, door) = (Device::new("courier"), Device::new("door"));
-    site.register(&[&courier, &door]).await?;
-    let arguments = (model, courier.id(), door.id(), site.supplier).abi_encode_params();
+    let (model, mapping) = testbed.owner.define(model, mapping).await?;
+    let (courier, door) = (SimulatedDevice::new("courier"), SimulatedDevice::new("door"));
+    testbed.register(&[&courier, &door]).await?;
+    let arguments = (model, courier.id(), door.id(), testbed.supplier).abi_encode_params();
     let code = include_str!("../../contracts/Encounter.hex");
-    let contract = site.deploy(code, arguments, PRICE, &[&courier, &door]).await?;
-    site.owner.call(contract, &IEncounter::armCall {}, ether(1)).await?;
+    let contract = testbed.deploy(code, arguments, PRICE, &[&courier, &door]).await?;
+    testbed.owner.call(contract, &IEncounter::armCall {}, ether(1)).await?;
     let mut radio = Radio { mapping, sequence: 0 };
 
-    // The courier heard the door, the door heard nobody.
-    let heard = radio.hears(&courier, "c1", (&door, "d1"), now_ms());
-    let alone = radio.says(&door, "d1", None, now_ms());
-    site.tell(&[heard.clone(), alone]).await?;
-    // The door did, but half a minute ago; and everything again.
-    let stale = radio.hears(&door, "d1", (&courier, "c1"), now_ms() - STALE_MS);
-    site.tell(std::slice::from_ref(&stale)).await?;
-    site.tell(&[stale, heard]).await?;
-    ensure!(site.firings(contract).await? == 0, "one side alone is an encounter");
-    // Somebody else's word for the door's.
-    let mut forged = radio.hears(&Device::new("stranger"), "d1", (&courier, "c1"), now_ms());
+    // The courier received the door's nonce, but the door received nothing.
+    let received = radio.sighting(&courier, "c1", (&door, "d1"), now_ms());
+    let alone = radio.beacon(&door, "d1", None, now_ms());
+    testbed.publish_and_wait(&[received.clone(), alone]).await?;
+    // The door's report is too old. Both reports are then replayed.
+    let stale = radio.sighting(&door, "d1", (&courier, "c1"), now_ms() - STALE_MS);
+    testbed.publish_and_wait(std::slice::from_ref(&stale)).await?;
+    testbed.publish_and_wait(&[stale, received]).await?;
+    ensure!(testbed.firings(contract).await? == 0, "a one-sided report counted as an encounter");
+    // Another device forges the door's report.
+    let mut forged = radio.sighting(&SimulatedDevice::new("attacker"), "d1", (&courier, "c1"), now_ms());
     forged["thing"] = json!(door.id());
-    site.tell(&[forged]).await?;
-    ensure!(site.firings(contract).await? == 0, "a stranger's word is the door's");
-    // Both say that they heard the other one, but the door only guessed its nonce.
-    let fresh = radio.hears(&courier, "c2", (&door, "d2"), now_ms());
-    let guessed = radio.hears(&door, "d2", (&courier, "c1"), now_ms());
-    site.tell(&[fresh, guessed]).await?;
-    ensure!(site.firings(contract).await? == 1, "both said so, and the contract was not asked");
-    ensure!(!delivered(&site, contract).await?, "a guessed nonce is an encounter");
-    site.ensure_earned(0, "the supplier is paid without an encounter").await?;
+    testbed.publish_and_wait(&[forged]).await?;
+    ensure!(testbed.firings(contract).await? == 0, "a forged report counted as the door's");
+    // Both devices report each other, but the door has the wrong nonce.
+    let fresh = radio.sighting(&courier, "c2", (&door, "d2"), now_ms());
+    let guessed = radio.sighting(&door, "d2", (&courier, "c1"), now_ms());
+    testbed.publish_and_wait(&[fresh, guessed]).await?;
+    ensure!(
+        testbed.firings(contract).await? == 1,
+        "the trigger did not fire although both devices reported each other"
+    );
+    ensure!(!delivered(&testbed, contract).await?, "a guessed nonce counted as an encounter");
+    testbed.ensure_earned(0, "the supplier was paid without an encounter").await?;
 
-    // Now they meet.
-    let met =
-        [radio.hears(&courier, "c3", (&door, "d3"), now_ms()), radio.hears(&door, "d3", (&courier, "c3"), now_ms())];
-    site.publish(&met).await?;
-    let paid_after = site.owner.wait_for(contract, &IEncounter::deliveredCall {}, WAIT, |is| *is).await?;
-    site.ensure_earned(PRICE, "the supplier did not get the price").await?;
-    // Again, as it was and anew.
-    site.tell(&met).await?;
-    let again =
-        [radio.hears(&courier, "c4", (&door, "d4"), now_ms()), radio.hears(&door, "d4", (&courier, "c4"), now_ms())];
-    site.tell(&again).await?;
-    site.ensure_earned(PRICE, "the supplier is paid again").await?;
+    // The devices really meet.
+    let met = [
+        radio.sighting(&courier, "c3", (&door, "d3"), now_ms()),
+        radio.sighting(&door, "d3", (&courier, "c3"), now_ms()),
+    ];
+    testbed.publish(&met).await?;
+    let paid_after = testbed.owner.wait_for(contract, &IEncounter::deliveredCall {}, WAIT, |is| *is).await?;
+    testbed.ensure_earned(PRICE, "the supplier was not paid").await?;
+    // Neither a replay nor a second encounter causes another payment.
+    testbed.publish_and_wait(&met).await?;
+    let again = [
+        radio.sighting(&courier, "c4", (&door, "d4"), now_ms()),
+        radio.sighting(&door, "d4", (&courier, "c4"), now_ms()),
+    ];
+    testbed.publish_and_wait(&again).await?;
+    testbed.ensure_earned(PRICE, "the supplier was paid twice").await?;
     Ok(EncounterReport { paid_after, messages: radio.sequence })
 }
 
-/// Makes messages of beacons.
+/// Builds the beacon messages of the devices.
 struct Radio {
     mapping: B256,
     sequence: u64,
 }
 
 impl Radio {
-    /// A device sends its nonce, and says whom it heard send which.
-    fn says(&mut self, device: &Device, nonce: &str, heard: Option<(&Device, &str)>, observed_at_ms: u64) -> Value {
+    /// Returns a message with the device's own nonce and, optionally, the device and nonce that it received.
+    fn beacon(
+        &mut self,
+        device: &SimulatedDevice,
+        nonce: &str,
+        received: Option<(&SimulatedDevice, &str)>,
+        observed_at_ms: u64,
+    ) -> Value {
         self.sequence += 1;
-        let payload = match heard {
+        let payload = match received {
             None => json!({ "nonce": nonce }),
-            Some((other, heard)) => json!({ "nonce": nonce, "heard": heard, "from": other.id() }),
+            Some((other, received)) => json!({ "nonce": nonce, "received": received, "from": other.id() }),
         };
-        device.say(self.sequence, observed_at_ms, self.mapping, payload.to_string().as_bytes())
+        device.signed_json(self.sequence, observed_at_ms, self.mapping, payload.to_string().as_bytes())
     }
 
-    fn hears(&mut self, device: &Device, nonce: &str, heard: (&Device, &str), observed_at_ms: u64) -> Value {
-        self.says(device, nonce, Some(heard), observed_at_ms)
+    fn sighting(
+        &mut self,
+        device: &SimulatedDevice,
+        nonce: &str,
+        received: (&SimulatedDevice, &str),
+        observed_at_ms: u64,
+    ) -> Value {
+        self.beacon(device, nonce, Some(received), observed_at_ms)
     }
 }
 
-async fn delivered(site: &Site, contract: Address) -> eyre::Result<bool> {
-    site.owner.view(contract, &IEncounter::deliveredCall {}).await
+async fn delivered(testbed: &GatewayTestbed, contract: Address) -> eyre::Result<bool> {
+    testbed.owner.view(contract, &IEncounter::deliveredCall {}).await
 }

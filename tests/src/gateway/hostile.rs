@@ -1,6 +1,7 @@
-//! Callbacks that mean harm, on a running node: nobody else is harmed, users are served, and blocks come as before.
-//! `Hostile` is `tests/contracts/Hostile.sol`.
-use super::{Client, now_ms, site::ether};
+//! The malicious callbacks scenario, which uses `tests/contracts/Hostile.sol`.
+//!
+//! Malicious trigger actions must not affect other contracts, delay user transactions or slow down block production.
+use super::{AccountClient, now_ms, testbed::ether};
 use crate::harness::{NodeOptions, Rpc, RunningNode, dev_account, parse_quantity};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolEvent, SolValue};
@@ -17,64 +18,64 @@ use std::{
 };
 
 const CODE: &str = include_str!("../../contracts/Hostile.hex");
-/// Time between blocks.
+/// The block time.
 const PERIOD: Duration = Duration::from_millis(200);
 const GAS_LIMIT: u64 = 200_000_000;
-/// Part of a block's gas that is the protocol's own work: a fifth.
+/// The gas limit of the end-of-block phase, which is a fifth of the block's.
 const SYSTEM_GAS_MAX: u64 = GAS_LIMIT / 5;
-/// Triggers of each contract.
+/// The number of triggers per contract.
 const TRIGGERS: usize = 2;
-/// From the last contract to the first second at which everything is due.
+/// The delay between deploying the last contract and the first firing of all triggers.
 const BEFORE_SECONDS: u64 = 12;
-/// Everything is due again after this.
+/// The interval after which all triggers fire again.
 const INTERVAL_SECONDS: u64 = 10;
-/// What is due has run by then, also where other work keeps the machine busy.
+/// The maximum delay of an action, with a margin for a busy machine.
 const LATE_SECONDS: u64 = 3;
 const POLL: Duration = Duration::from_millis(5);
 
 alloy_sol_types::sol! {
-    /// What the contract's function does when the protocol calls it.
+    /// The behavior of the contract's trigger action.
     #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-    enum Deed { Nothing, Revert, BurnGas, ReturnMegabyte, SelfDestruct, CallEverything, Unwatch, Wake, Again }
+    enum Behavior { Nothing, Revert, BurnGas, ReturnMegabyte, SelfDestruct, CallEverything, DeleteTrigger, ResumeTrigger, CreateTrigger }
 
-    /// What the scenario calls of `Hostile.sol`.
+    /// The functions of `Hostile.sol` that the scenario calls.
     contract IHostile {
         function watch(uint64 firstTime) external payable returns (uint256);
         function calls() external view returns (uint256);
     }
 }
 
-/// Each deed, and whether its action succeeds.
-const DEEDS: [(Deed, bool); 9] = [
-    (Deed::Revert, false),
-    (Deed::BurnGas, false),
-    // Memory of a megabyte costs more than an action may.
-    (Deed::ReturnMegabyte, false),
-    (Deed::SelfDestruct, true),
-    (Deed::CallEverything, true),
-    (Deed::Unwatch, true),
-    (Deed::Wake, true),
-    (Deed::Again, true),
-    // Last, so that its triggers are the last to be served.
-    (Deed::Nothing, true),
+/// Each behavior, and whether its action succeeds.
+const BEHAVIORS: [(Behavior, bool); 9] = [
+    (Behavior::Revert, false),
+    (Behavior::BurnGas, false),
+    // A megabyte of memory costs more gas than an action has.
+    (Behavior::ReturnMegabyte, false),
+    (Behavior::SelfDestruct, true),
+    (Behavior::CallEverything, true),
+    (Behavior::DeleteTrigger, true),
+    (Behavior::ResumeTrigger, true),
+    (Behavior::CreateTrigger, true),
+    // The harmless contract is deployed last.
+    (Behavior::Nothing, true),
 ];
 
-/// What came of it.
+/// The results of the malicious callbacks scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct HostileReport {
-    /// Actions of the contracts that mean harm.
+    /// The number of executed actions of the malicious contracts.
     pub hostile: usize,
-    /// Of the one that does not.
+    /// The number of executed actions of the harmless contract.
     pub harmless: usize,
-    /// Transactions of a user meanwhile, one after the other.
+    /// The number of transactions that a user sent sequentially during the run.
     pub transactions: usize,
-    /// From sending one to its receipt: half of them took at most this.
+    /// The median time from sending a transaction until its receipt.
     pub receipt: Duration,
-    /// Between two blocks, half of them.
+    /// The median time between two blocks.
     pub interval: Duration,
     /// The longest time between two blocks.
     pub longest: Duration,
-    /// Most gas of the protocol's work in a block.
+    /// The maximum gas that system transactions used in one block.
     pub system_gas: u64,
 }
 
@@ -84,7 +85,8 @@ impl fmt::Display for HostileReport {
         let [receipt, interval, longest] = [receipt, interval, longest].map(Duration::as_millis);
         writeln!(
             f,
-            "| hostile | harmless | user's transactions | p50 to receipt | blocks p50 | longest | system gas |"
+            "| hostile | harmless | user transactions | p50 to receipt | p50 block time | max block time | \
+             system gas |"
         )?;
         writeln!(f, "|---|---|---|---|---|---|---|")?;
         write!(
@@ -95,18 +97,19 @@ impl fmt::Display for HostileReport {
     }
 }
 
-/// Lets contracts do their worst, twice, all at once.
+/// Fires the triggers of all contracts at the same time, twice, while a user sends transactions.
 ///
 /// # Errors
-/// Somebody is harmed: an action does not run, or too late; a user waits; blocks keep no limits or come late.
-pub async fn hostile_callbacks(folder: &Path) -> eyre::Result<HostileReport> {
-    let options = NodeOptions::dev(&folder.join("node")).arg("--dev.period").arg(format!("{}ms", PERIOD.as_millis()));
+/// Returns an error if an action is missing or late, if user transactions or blocks are delayed, or if a block exceeds
+/// the system gas limit.
+pub async fn hostile_callbacks(dir: &Path) -> eyre::Result<HostileReport> {
+    let options = NodeOptions::dev(&dir.join("node")).arg("--dev.period").arg(format!("{}ms", PERIOD.as_millis()));
     let node = RunningNode::start(&options.arg("--dev.gaslimit").arg(GAS_LIMIT.to_string())).await?;
-    let mut owner = Client::new(node.rpc.url(), dev_account(0)).await?;
+    let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
     let mut contracts = BTreeMap::new();
-    for (deed, _) in DEEDS {
-        let contract = owner.deploy(CODE, U256::from(deed as u8).abi_encode(), ether(1)).await?;
-        contracts.insert(contract, deed);
+    for (behavior, _) in BEHAVIORS {
+        let contract = owner.deploy(CODE, U256::from(behavior as u8).abi_encode(), ether(1)).await?;
+        contracts.insert(contract, behavior);
     }
     let first = now_ms() / 1_000 + BEFORE_SECONDS;
     for contract in contracts.keys() {
@@ -114,33 +117,34 @@ pub async fn hostile_callbacks(folder: &Path) -> eyre::Result<HostileReport> {
             owner.call(*contract, &IHostile::watchCall { firstTime: first }, ether(1)).await?;
         }
     }
-    ensure!(now_ms() / 1_000 < first, "the machine is too busy: watching took longer than {BEFORE_SECONDS} s");
+    ensure!(now_ms() / 1_000 < first, "the machine is too busy: creating the triggers took over {BEFORE_SECONDS} s");
 
     let from = height(&node.rpc).await?;
     let end_ms = (first + INTERVAL_SECONDS + LATE_SECONDS) * 1_000;
-    let user = Client::new(node.rpc.url(), dev_account(2)).await?;
-    let (intervals, receipts) = tokio::try_join!(watch_blocks(&node.rpc, end_ms), use_chain(user, end_ms))?;
+    let user = AccountClient::new(node.rpc.url(), dev_account(2)).await?;
+    let (intervals, receipts) = tokio::try_join!(watch_blocks(&node.rpc, end_ms), send_transactions(user, end_ms))?;
 
     let ran = actions(&node.rpc, &contracts).await?;
-    for (deed, succeeds) in DEEDS {
-        let of_deed: Vec<_> = ran.iter().filter(|action| action.deed == deed).collect();
-        ensure!(of_deed.iter().all(|action| action.succeeded == succeeds), "{deed:?}: {of_deed:?}");
-        let rounds = if deed == Deed::Unwatch { 1 } else { 2 };
-        ensure!(of_deed.len() >= rounds * TRIGGERS, "{deed:?} ran {} times", of_deed.len());
+    for (behavior, succeeds) in BEHAVIORS {
+        let matching: Vec<_> = ran.iter().filter(|action| action.behavior == behavior).collect();
+        ensure!(matching.iter().all(|action| action.succeeded == succeeds), "{behavior:?}: {matching:?}");
+        let rounds = if behavior == Behavior::DeleteTrigger { 1 } else { 2 };
+        ensure!(matching.len() >= rounds * TRIGGERS, "{behavior:?} ran {} times", matching.len());
     }
-    let harmless: Vec<_> = ran.iter().filter(|action| action.deed == Deed::Nothing).collect();
+    let harmless: Vec<_> = ran.iter().filter(|action| action.behavior == Behavior::Nothing).collect();
     ensure!(harmless.len() == 2 * TRIGGERS, "the harmless contract's actions ran {} times", harmless.len());
     for action in &harmless {
         let late = action.time.saturating_sub(first) % INTERVAL_SECONDS;
         ensure!(late < LATE_SECONDS, "a harmless action ran {late} s late");
     }
-    let (contract, _) = contracts.iter().find(|(_, deed)| **deed == Deed::Nothing).wrap_err("it was deployed")?;
+    let (contract, _) =
+        contracts.iter().find(|(_, behavior)| **behavior == Behavior::Nothing).wrap_err("no harmless contract")?;
     let calls = owner.view(*contract, &IHostile::callsCall {}).await?;
     ensure!(calls == U256::from(harmless.len()), "the harmless contract counts {calls} calls");
 
     let to = height(&node.rpc).await?;
-    let system_gas = most_system_gas(&node.rpc, from, to).await?;
-    ensure!(system_gas <= SYSTEM_GAS_MAX, "{system_gas} gas of the protocol's work in a block");
+    let system_gas = max_system_gas(&node.rpc, from, to).await?;
+    ensure!(system_gas <= SYSTEM_GAS_MAX, "system transactions used {system_gas} gas in one block");
     let report = HostileReport {
         hostile: ran.len() - harmless.len(),
         harmless: harmless.len(),
@@ -150,8 +154,8 @@ pub async fn hostile_callbacks(folder: &Path) -> eyre::Result<HostileReport> {
         interval: median(intervals),
         system_gas,
     };
-    ensure!(report.interval < PERIOD * 5 / 4, "blocks come late:\n{report}");
-    ensure!(report.receipt < PERIOD * 3, "users wait:\n{report}");
+    ensure!(report.interval < PERIOD * 5 / 4, "blocks were delayed:\n{report}");
+    ensure!(report.receipt < PERIOD * 3, "user transactions were delayed:\n{report}");
     Ok(report)
 }
 
@@ -164,7 +168,7 @@ async fn height(rpc: &Rpc) -> eyre::Result<u64> {
     Ok(parse_quantity(&rpc.call("eth_blockNumber", json!([])).await?)?.to())
 }
 
-/// Times between blocks until an hour, unix milliseconds.
+/// Returns the times between blocks, measured until the Unix time `end_ms`.
 async fn watch_blocks(rpc: &Rpc, end_ms: u64) -> eyre::Result<Vec<Duration>> {
     let mut intervals = Vec::new();
     let (mut head, mut since) = (height(rpc).await?, None);
@@ -182,23 +186,23 @@ async fn watch_blocks(rpc: &Rpc, end_ms: u64) -> eyre::Result<Vec<Duration>> {
     Ok(intervals)
 }
 
-/// One transaction after the other until an hour, unix milliseconds: how long each took to its receipt.
-async fn use_chain(mut user: Client, end_ms: u64) -> eyre::Result<Vec<Duration>> {
+/// Sends transactions sequentially until the Unix time `end_ms`, and returns the time that each took to get a receipt.
+async fn send_transactions(mut user: AccountClient, end_ms: u64) -> eyre::Result<Vec<Duration>> {
     let mut times = Vec::new();
     while now_ms() < end_ms {
-        let begun = Instant::now();
+        let started = Instant::now();
         user.call(THINGS_ADDRESS, &IThings::fundCall { account: user.address() }, U256::ONE).await?;
-        times.push(begun.elapsed());
+        times.push(started.elapsed());
     }
     Ok(times)
 }
 
-/// An action that ran.
+/// An executed trigger action.
 #[derive(Debug)]
-struct Action {
-    deed: Deed,
+struct ExecutedAction {
+    behavior: Behavior,
     succeeded: bool,
-    /// Of its block, unix seconds.
+    /// The timestamp of its block, in Unix seconds.
     time: u64,
 }
 
@@ -210,38 +214,38 @@ struct Log {
     block_timestamp: U256,
 }
 
-/// The actions of these contracts that ran, in their order.
-async fn actions(rpc: &Rpc, contracts: &BTreeMap<Address, Deed>) -> eyre::Result<Vec<Action>> {
-    let kinds = [IThings::Watched::SIGNATURE_HASH, IThings::Triggered::SIGNATURE_HASH];
+/// Returns the executed actions of the contracts, in order.
+async fn actions(rpc: &Rpc, contracts: &BTreeMap<Address, Behavior>) -> eyre::Result<Vec<ExecutedAction>> {
+    let kinds = [IThings::TriggerCreated::SIGNATURE_HASH, IThings::Triggered::SIGNATURE_HASH];
     let filter = json!({ "fromBlock": "0x0", "toBlock": "latest", "address": THINGS_ADDRESS, "topics": [kinds] });
     let logs: Vec<Log> = serde_json::from_value(rpc.call("eth_getLogs", json!([filter])).await?)?;
     let (mut owners, mut ran) = (BTreeMap::new(), Vec::new());
     for log in logs {
         let trigger = log.topics[1];
-        if log.topics[0] == IThings::Watched::SIGNATURE_HASH {
+        if log.topics[0] == IThings::TriggerCreated::SIGNATURE_HASH {
             owners.insert(trigger, contracts[&Address::from_word(log.topics[3])]);
         } else {
             let (_, succeeded) = IThings::Triggered::abi_decode_data(&log.data)?;
-            ran.push(Action { deed: owners[&trigger], succeeded, time: log.block_timestamp.to() });
+            ran.push(ExecutedAction { behavior: owners[&trigger], succeeded, time: log.block_timestamp.to() });
         }
     }
     Ok(ran)
 }
 
-/// Most gas of system transactions in one of these blocks.
-async fn most_system_gas(rpc: &Rpc, from: u64, to: u64) -> eyre::Result<u64> {
+/// Returns the maximum gas that system transactions used in any of the blocks `from..=to`.
+async fn max_system_gas(rpc: &Rpc, from: u64, to: u64) -> eyre::Result<u64> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Receipt {
         from: Address,
         gas_used: U256,
     }
-    let mut most = 0;
+    let mut max = 0;
     for number in from..=to {
         let receipts = rpc.call("eth_getBlockReceipts", json!([U256::from(number)])).await?;
         let receipts: Vec<Receipt> = serde_json::from_value(receipts)?;
-        let own = receipts.iter().filter(|receipt| receipt.from == SYSTEM_ACCOUNT);
-        most = most.max(own.map(|receipt| receipt.gas_used.to::<u64>()).sum());
+        let system = receipts.iter().filter(|receipt| receipt.from == SYSTEM_ACCOUNT);
+        max = max.max(system.map(|receipt| receipt.gas_used.to::<u64>()).sum());
     }
-    Ok(most)
+    Ok(max)
 }

@@ -1,14 +1,16 @@
-//! Contracts, gateways and things together: real nodes, real brokers and servers, and everything between them cut.
+//! End-to-end scenarios with contracts, gateways and devices. They run real nodes, brokers and servers, and inject
+//! faults between them.
 //!
 //! ```text
-//!   contract ◄──► nodes ◄──► gateways ◄──link──► servers of this process, mosquitto, RabbitMQ, libcoap ◄── devices
+//!   contract ◄──► nodes ◄──► gateways ◄──link──► in-process servers, Mosquitto, RabbitMQ, libcoap ◄── devices
 //!                   ▲            ▲        ▲         ▲
-//!                   └────────────┴────────┴─────────┴── scenario: kills, lies, cuts, and counts what came of it
+//!                   └────────────┴────────┴─────────┴── scenario: kills processes, cuts links, falsifies data
 //! ```
 mod abi;
 mod archive;
 mod broker;
 mod cellar;
+mod cli_testbed;
 mod client;
 mod coap_server;
 mod commands;
@@ -17,42 +19,41 @@ mod device;
 mod encounter;
 mod fleet;
 mod hostile;
-mod link;
 mod manufacturing;
 mod mosquitto;
 mod nginx;
-mod plant;
 mod process;
+mod proxy;
 mod rabbitmq;
 mod service;
 mod shipping;
-mod site;
+mod testbed;
 mod throughput;
 mod tracking;
 
 pub use abi::{IAssetTracking, IDelivery, IShipping};
 pub use archive::{ArchiveReport, archive};
-pub use broker::{BROKER_HOST, Broker, Protocol};
+pub use broker::{BROKER_HOST, Broker, BrokerProtocol};
 pub use cellar::{CellarReport, cellar};
-pub use client::{Client, proved_slot};
+pub use cli_testbed::{AlarmProbe, CliTestbed, printed_id, wait_until};
+pub use client::{AccountClient, proved_slot};
 pub use coap_server::CoapServer;
 pub use commands::{CommandOptions, CommandReport, command_once};
 pub use delivery::{DeliveryReport, intermittent_delivery};
-pub use device::{Device, now_ms};
+pub use device::{SimulatedDevice, now_ms};
 pub use encounter::{EncounterReport, encounter};
 pub use fleet::{FleetOptions, FleetReport, fleet};
 pub use hostile::{HostileReport, hostile_callbacks};
-pub use link::Link;
 pub use manufacturing::{ManufacturingReport, fahrenheit, manufacturing, senml};
 pub use mosquitto::Mosquitto;
 pub use nginx::ObjectStore;
-pub use plant::{Plant, named, until};
 pub use process::GatewayProcess;
+pub use proxy::LinkProxy;
 pub use rabbitmq::RabbitMq;
-pub use service::{HttpService, Replies};
+pub use service::{HttpService, ServiceState};
 pub use shipping::{ShippingReport, shipping_cost};
-pub use site::Site;
-pub use throughput::{MessagePace, RequestPace, ThroughputOptions, ThroughputReport, throughput};
+pub use testbed::GatewayTestbed;
+pub use throughput::{MessageThroughput, RequestLatency, ThroughputOptions, ThroughputReport, throughput};
 pub use tracking::{TrackingReport, asset_tracking};
 
 use crate::harness::{dev_account, write_secret};
@@ -60,35 +61,35 @@ use alloy_signer_local::PrivateKeySigner;
 use pervade_node::keys::write_keystore;
 use std::{fs, path::Path};
 
-/// Name of a gateway's configuration in its folder.
+/// The name of the configuration file in a gateway's directory.
 const CONFIG_FILE: &str = "gateway.toml";
 const KEY_FILE: &str = "gateway.json";
 const PASSWORD_FILE: &str = "gateway.password";
-/// Development accounts from this one on are the gateways'.
+/// The index of the first development account that gateways use.
 const FIRST_GATEWAY: u32 = 4;
 
-/// Arguments of a node in whose folder [`write_gateway`] was.
+/// The arguments that run a gateway inside a node whose working directory was prepared by [`write_gateway`].
 pub const GATEWAY_ARGUMENTS: [&str; 6] =
     ["--gateway", CONFIG_FILE, "--gateway.key", KEY_FILE, "--gateway.password", PASSWORD_FILE];
 
-/// The account of a gateway; it has money.
+/// Returns the key of a gateway, which is a funded development account.
 pub fn gateway_key(index: u32) -> PrivateKeySigner {
     dev_account(FIRST_GATEWAY + index)
 }
 
-/// Writes a gateway's configuration, key and password into a folder.
+/// Writes a gateway's configuration, keystore and password file to `dir`.
 ///
 /// # Errors
-/// A file cannot be written.
-pub fn write_gateway(folder: &Path, index: u32, config: &str) -> eyre::Result<()> {
-    fs::create_dir_all(folder)?;
-    fs::write(folder.join(CONFIG_FILE), config)?;
-    write_secret(&folder.join(PASSWORD_FILE), "gateway\n")?;
-    write_keystore(&folder.join(KEY_FILE), &gateway_key(index), "gateway")?;
+/// Returns an error if a file cannot be written.
+pub fn write_gateway(dir: &Path, index: u32, config: &str) -> eyre::Result<()> {
+    fs::create_dir_all(dir)?;
+    fs::write(dir.join(CONFIG_FILE), config)?;
+    write_secret(&dir.join(PASSWORD_FILE), "gateway\n")?;
+    write_keystore(&dir.join(KEY_FILE), &gateway_key(index), "gateway")?;
     Ok(())
 }
 
-/// A configuration that allows one host, by an alias, at one port.
+/// Returns gateway configuration that allows one host and port, and resolves the host to `address`.
 pub fn allow(scheme: &str, host: &str, address: &str, port: u16) -> String {
     format!(
         "[[allow]]\nscheme = \"{scheme}\"\nhost = \"{host}\"\nport = {port}\npath = \"/**\"\n\n\

@@ -1,4 +1,4 @@
-//! mosquitto, which keeps persistent sessions on disk.
+//! Runs Mosquitto with persistent sessions on disk.
 use crate::harness::free_ports;
 use eyre::{Context, bail};
 use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
@@ -13,83 +13,83 @@ use std::{
 const READY_MAX: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 const ACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
-/// Messages of a device on their way at a time.
+/// The maximum number of unacknowledged messages per device.
 const IN_FLIGHT: u16 = 100;
-/// Where Debian has it, which only root's path names.
+/// The location of Mosquitto on Debian, which is only on root's `PATH`.
 const DEBIAN: &str = "/usr/sbin/mosquitto";
 
-/// A running mosquitto. Killed when dropped.
+/// A running Mosquitto broker. It is killed when dropped.
 #[derive(Debug)]
 pub struct Mosquitto {
-    folder: PathBuf,
-    /// Where it listens, on 127.0.0.1.
+    dir: PathBuf,
+    /// The broker's port on 127.0.0.1.
     pub port: u16,
     child: Child,
     devices: AtomicU64,
 }
 
 impl Mosquitto {
-    /// Starts it with its files in a folder.
+    /// Starts a broker that stores its files in `dir`.
     ///
     /// # Errors
-    /// It is not installed, or does not listen.
-    pub fn start(folder: &Path) -> eyre::Result<Self> {
+    /// Returns an error if Mosquitto is not installed or does not accept connections.
+    pub fn start(dir: &Path) -> eyre::Result<Self> {
         let [port] = free_ports()?;
-        // 0: as many messages as there are.
+        // A limit of 0 means unlimited.
         let config = format!(
             "listener {port} 127.0.0.1\nallow_anonymous true\npersistence true\npersistence_location {}/\n\
              max_queued_messages 0\nmax_inflight_messages 0\nuser root\n",
-            folder.display()
+            dir.display()
         );
-        std::fs::write(folder.join("mosquitto.conf"), config)?;
-        let child = run(folder)?;
-        let mut broker = Self { folder: folder.to_owned(), port, child, devices: AtomicU64::new(0) };
+        std::fs::write(dir.join("mosquitto.conf"), config)?;
+        let child = run(dir)?;
+        let mut broker = Self { dir: dir.to_owned(), port, child, devices: AtomicU64::new(0) };
         broker.wait()?;
         Ok(broker)
     }
 
-    /// Process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
     fn wait(&mut self) -> eyre::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
             if let Some(status) = self.child.try_wait()? {
-                bail!("mosquitto ended ({status}): see {}", self.folder.join("mosquitto.log").display());
+                bail!("Mosquitto exited ({status}); see {}", self.dir.join("mosquitto.log").display());
             }
-            if begun.elapsed() > READY_MAX {
-                bail!("mosquitto does not listen on port {}", self.port);
+            if started.elapsed() > READY_MAX {
+                bail!("Mosquitto is not listening on port {}", self.port);
             }
             std::thread::sleep(POLL);
         }
         Ok(())
     }
 
-    /// SIGTERM, and a new start.
+    /// Stops the broker with SIGTERM and starts it again.
     ///
     /// # Errors
-    /// It does not come back.
+    /// Returns an error if the broker fails to restart.
     pub fn restart(&mut self) -> eyre::Result<()> {
         Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status()?;
         self.child.wait()?;
-        self.child = run(&self.folder)?;
+        self.child = run(&self.dir)?;
         self.wait()
     }
 
-    /// Publishes with quality of service 1, each message until it is acknowledged.
+    /// Publishes messages with QoS 1 and waits until all are acknowledged.
     ///
     /// # Errors
-    /// It is not.
+    /// Returns an error if the connection fails or the acknowledgments time out.
     pub async fn publish(&self, topic: &str, messages: Vec<Vec<u8>>) -> eyre::Result<()> {
         self.publish_each(messages.into_iter().map(|body| (topic.to_owned(), body)).collect()).await
     }
 
-    /// The same with a topic for each message.
+    /// Like [`Self::publish`], but with a topic for each message.
     ///
     /// # Errors
-    /// As [`Self::publish`].
+    /// Returns the same errors as [`Self::publish`].
     pub async fn publish_each(&self, messages: Vec<(String, Vec<u8>)>) -> eyre::Result<()> {
         let device = format!("device-{}", self.devices.fetch_add(1, Ordering::Relaxed));
         let mut options = MqttOptions::new(device, "127.0.0.1", self.port);
@@ -110,23 +110,23 @@ impl Mosquitto {
             }
             Ok::<_, rumqttc::ConnectionError>(())
         };
-        tokio::time::timeout(ACKNOWLEDGED_MAX, acknowledged).await.wrap_err("mosquitto does not acknowledge")??;
+        tokio::time::timeout(ACKNOWLEDGED_MAX, acknowledged).await.wrap_err("no acknowledgment from Mosquitto")??;
         drop(sender.await??);
         Ok(())
     }
 }
 
-fn run(folder: &Path) -> eyre::Result<Child> {
-    let log = std::fs::File::options().create(true).append(true).open(folder.join("mosquitto.log"))?;
+fn run(dir: &Path) -> eyre::Result<Child> {
+    let log = std::fs::File::options().create(true).append(true).open(dir.join("mosquitto.log"))?;
     let mut command = Command::new(if Path::new(DEBIAN).exists() { DEBIAN } else { "mosquitto" });
-    command.arg("-c").arg(folder.join("mosquitto.conf"));
+    command.arg("-c").arg(dir.join("mosquitto.conf"));
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    command.spawn().wrap_err("mosquitto cannot be started: `scripts/install-deps.sh --tests` installs it")
+    command.spawn().wrap_err("failed to start Mosquitto; install it with `scripts/install-deps.sh --tests`")
 }
 
 impl Drop for Mosquitto {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,4 @@
-//! `pervade gateway`, a process of its own.
+//! Runs `pervade gateway` as a child process.
 use super::{CONFIG_FILE, KEY_FILE, PASSWORD_FILE, write_gateway};
 use crate::harness::{free_ports, pervade_binary};
 use eyre::bail;
@@ -13,101 +13,101 @@ use std::{
 const READY_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
 
-/// A gateway that stands alone. Killed when dropped.
+/// A standalone gateway. It is killed when dropped.
 #[derive(Debug)]
 pub struct GatewayProcess {
-    folder: PathBuf,
+    dir: PathBuf,
     rpc: String,
     metrics: u16,
     child: Child,
 }
 
 impl GatewayProcess {
-    /// Starts it, with its files in a folder, and waits until it has looked at the chain.
+    /// Starts a gateway with its files in `dir`, and waits until it reports its status.
     ///
     /// # Errors
-    /// It ends.
-    pub async fn start(folder: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
-        write_gateway(folder, index, config)?;
+    /// Returns an error if the gateway exits or does not respond.
+    pub async fn start(dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
+        write_gateway(dir, index, config)?;
         let [metrics] = free_ports()?;
-        let child = run(folder, rpc, metrics)?;
-        let mut gateway = Self { folder: folder.to_owned(), rpc: rpc.to_owned(), metrics, child };
+        let child = run(dir, rpc, metrics)?;
+        let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
         gateway.wait().await?;
         Ok(gateway)
     }
 
     async fn wait(&mut self) -> eyre::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         while self.status().await.is_err() {
             if let Some(status) = self.child.try_wait()? {
-                bail!("the gateway ended ({status}):\n{}", self.log());
+                bail!("the gateway exited ({status}):\n{}", self.log());
             }
-            if begun.elapsed() > READY_MAX {
-                bail!("the gateway does not answer:\n{}", self.log());
+            if started.elapsed() > READY_MAX {
+                bail!("the gateway is not responding:\n{}", self.log());
             }
             tokio::time::sleep(POLL).await;
         }
         Ok(())
     }
 
-    /// What it says of itself.
+    /// Returns the gateway's `/status` document.
     ///
     /// # Errors
-    /// It does not answer.
+    /// Returns an error if the gateway does not respond.
     pub async fn status(&self) -> eyre::Result<Value> {
-        let answer = reqwest::get(format!("http://127.0.0.1:{}/status", self.metrics)).await?;
-        Ok(answer.json().await?)
+        let response = reqwest::get(format!("http://127.0.0.1:{}/status", self.metrics)).await?;
+        Ok(response.json().await?)
     }
 
-    /// Port of its page of metrics.
+    /// Returns the port of the metrics endpoint.
     pub fn metrics_port(&self) -> u16 {
         self.metrics
     }
 
-    /// Process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// `kill -9`.
+    /// Kills the gateway with SIGKILL.
     ///
     /// # Errors
-    /// It had ended by itself.
+    /// Returns an error if the gateway had already exited.
     pub fn kill(&mut self) -> eyre::Result<()> {
         if let Some(status) = self.child.try_wait()? {
-            bail!("the gateway had ended by itself ({status}):\n{}", self.log());
+            bail!("the gateway had already exited ({status}):\n{}", self.log());
         }
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Starts it again after a kill.
+    /// Restarts the gateway after [`Self::kill`].
     ///
     /// # Errors
-    /// It ends.
-    pub async fn start_again(&mut self) -> eyre::Result<()> {
-        self.child = run(&self.folder, &self.rpc, self.metrics)?;
+    /// Returns an error if the gateway exits or does not respond.
+    pub async fn restart(&mut self) -> eyre::Result<()> {
+        self.child = run(&self.dir, &self.rpc, self.metrics)?;
         self.wait().await
     }
 
-    /// What it has printed.
+    /// Returns the gateway's log output.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.join("gateway.log")).unwrap_or_default()
+        std::fs::read_to_string(self.dir.join("gateway.log")).unwrap_or_default()
     }
 }
 
-fn run(folder: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
-    let log = File::options().create(true).append(true).open(folder.join("gateway.log"))?;
+fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
+    let log = File::options().create(true).append(true).open(dir.join("gateway.log"))?;
     let mut command = Command::new(pervade_binary()?);
-    command.current_dir(folder).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
+    command.current_dir(dir).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
     command.args(["--password", PASSWORD_FILE, "--metrics", &format!("127.0.0.1:{metrics}")]);
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
 }
 
 impl Drop for GatewayProcess {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

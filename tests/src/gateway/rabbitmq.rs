@@ -1,4 +1,4 @@
-//! RabbitMQ, which keeps durable queues on disk.
+//! Runs RabbitMQ with durable queues on disk.
 use crate::harness::free_ports;
 use eyre::{Context, bail};
 use lapin::{
@@ -13,47 +13,47 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// It takes its time.
+/// The timeout for starting and stopping, both of which are slow.
 const READY_MAX: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(100);
 const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
-/// A message that survives a restart.
+/// The delivery mode of a message that survives a broker restart.
 const PERSISTENT: u8 = 2;
 
-/// A running RabbitMQ, with a directory of names of its own. Killed when dropped.
+/// A running RabbitMQ broker with its own Erlang port mapper (epmd). It is killed when dropped.
 #[derive(Debug)]
 pub struct RabbitMq {
-    folder: PathBuf,
-    /// Where it listens, on 127.0.0.1.
+    dir: PathBuf,
+    /// The broker's port on 127.0.0.1.
     pub port: u16,
-    names_port: u16,
+    epmd_port: u16,
     child: Child,
 }
 
 impl RabbitMq {
-    /// Starts it with its files in a folder; the user `guest` may do everything.
+    /// Starts a broker that stores its files in `dir`. The user `guest` has all permissions.
     ///
     /// # Errors
-    /// It is not installed, or does not answer.
-    pub async fn start(folder: &Path) -> eyre::Result<Self> {
-        let [port, names_port] = free_ports()?;
+    /// Returns an error if RabbitMQ is not installed or does not accept connections.
+    pub async fn start(dir: &Path) -> eyre::Result<Self> {
+        let [port, epmd_port] = free_ports()?;
         let config = format!("listeners.tcp.1 = 127.0.0.1:{port}\nloopback_users = none\n");
-        std::fs::write(folder.join("rabbitmq.conf"), config)?;
-        std::fs::write(folder.join("enabled_plugins"), "[].")?;
-        let child = run(folder, port, names_port)?;
-        let mut broker = Self { folder: folder.to_owned(), port, names_port, child };
+        std::fs::write(dir.join("rabbitmq.conf"), config)?;
+        std::fs::write(dir.join("enabled_plugins"), "[].")?;
+        let child = run(dir, port, epmd_port)?;
+        let mut broker = Self { dir: dir.to_owned(), port, epmd_port, child };
         broker.wait().await?;
         Ok(broker)
     }
 
     async fn wait(&mut self) -> eyre::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         while let Err(error) = self.connect().await {
             if let Some(status) = self.child.try_wait()? {
-                bail!("RabbitMQ ended ({status}): see {}", self.folder.join("rabbitmq.log").display());
+                bail!("RabbitMQ exited ({status}); see {}", self.dir.join("rabbitmq.log").display());
             }
-            if begun.elapsed() > READY_MAX {
-                bail!("RabbitMQ does not answer on port {}: {error}", self.port);
+            if started.elapsed() > READY_MAX {
+                bail!("RabbitMQ is not responding on port {}: {error}", self.port);
             }
             tokio::time::sleep(POLL).await;
         }
@@ -65,27 +65,27 @@ impl RabbitMq {
         Connection::connect(&uri, ConnectionProperties::default()).await
     }
 
-    /// SIGTERM, and a new start.
+    /// Stops the broker with SIGTERM and starts it again.
     ///
     /// # Errors
-    /// It does not come back.
+    /// Returns an error if the broker fails to stop or restart.
     pub async fn restart(&mut self) -> eyre::Result<()> {
         Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status()?;
-        let begun = Instant::now();
+        let started = Instant::now();
         while self.child.try_wait()?.is_none() {
-            if begun.elapsed() > READY_MAX {
-                bail!("RabbitMQ does not end");
+            if started.elapsed() > READY_MAX {
+                bail!("RabbitMQ did not stop");
             }
             tokio::time::sleep(POLL).await;
         }
-        self.child = run(&self.folder, self.port, self.names_port)?;
+        self.child = run(&self.dir, self.port, self.epmd_port)?;
         self.wait().await
     }
 
-    /// Publishes persistent messages to a durable queue, each until it is confirmed.
+    /// Publishes persistent messages to a durable queue, and waits for the confirmation of each.
     ///
     /// # Errors
-    /// It is not.
+    /// Returns an error if the connection or a publish fails.
     pub async fn publish(&self, queue: &str, messages: Vec<Vec<u8>>) -> eyre::Result<()> {
         let connection = self.connect().await?;
         let channel = connection.create_channel().await?;
@@ -100,34 +100,35 @@ impl RabbitMq {
     }
 }
 
-fn run(folder: &Path, port: u16, names_port: u16) -> eyre::Result<Child> {
-    let [nodes_port] = free_ports()?;
-    let log = File::options().create(true).append(true).open(folder.join("rabbitmq.log"))?;
+fn run(dir: &Path, port: u16, epmd_port: u16) -> eyre::Result<Child> {
+    let [distribution_port] = free_ports()?;
+    let log = File::options().create(true).append(true).open(dir.join("rabbitmq.log"))?;
     let mut command = Command::new(PROGRAM);
     command
-        .env("HOME", folder)
+        .env("HOME", dir)
         .env("RABBITMQ_NODENAME", format!("pervade-{port}@localhost"))
-        .env("RABBITMQ_DIST_PORT", nodes_port.to_string())
-        .env("ERL_EPMD_PORT", names_port.to_string())
+        .env("RABBITMQ_DIST_PORT", distribution_port.to_string())
+        .env("ERL_EPMD_PORT", epmd_port.to_string())
         .env("ERL_EPMD_ADDRESS", "127.0.0.1")
-        .env("RABBITMQ_CONFIG_FILE", folder.join("rabbitmq.conf"))
+        .env("RABBITMQ_CONFIG_FILE", dir.join("rabbitmq.conf"))
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
-        .env("RABBITMQ_ENABLED_PLUGINS_FILE", folder.join("enabled_plugins"))
-        .env("RABBITMQ_MNESIA_BASE", folder.join("data"))
-        .env("RABBITMQ_LOG_BASE", folder.join("log"))
-        // Then the script becomes the broker, and one process is all that there is to end.
+        .env("RABBITMQ_ENABLED_PLUGINS_FILE", dir.join("enabled_plugins"))
+        .env("RABBITMQ_MNESIA_BASE", dir.join("data"))
+        .env("RABBITMQ_LOG_BASE", dir.join("log"))
+        // This makes the startup script `exec` the broker, so that there is only one process to kill.
         .env("RUNNING_UNDER_SYSTEMD", "true")
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);
-    command.spawn().wrap_err("RabbitMQ cannot be started: `scripts/install-deps.sh --tests` installs it")
+    command.spawn().wrap_err("failed to start RabbitMQ; install it with `scripts/install-deps.sh --tests`")
 }
 
 impl Drop for RabbitMq {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not. The directory of names goes on without the broker.
+        // Errors are ignored, because the process may already have exited. epmd outlives the broker and is stopped
+        // separately.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        let _ = Command::new("epmd").args(["-port", &self.names_port.to_string(), "-kill"]).output();
+        let _ = Command::new("epmd").args(["-port", &self.epmd_port.to_string(), "-kill"]).output();
     }
 }

@@ -1,4 +1,4 @@
-//! A service over HTTP in this process: says what the scenario wants it to say, and counts who asked.
+//! An in-process HTTP service that returns a configurable response and records its requests.
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
@@ -7,59 +7,60 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Longest body that is read, bytes.
+/// The maximum number of body bytes to read.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// What a service answers and what it was asked.
+/// A service's configured response and its record of requests.
 #[derive(Debug, Default)]
-pub struct Replies {
-    /// Status and body of every answer.
-    pub answer: (u16, String),
-    /// Time between doing what is asked for and saying so.
+pub struct ServiceState {
+    /// The status and body of every response.
+    pub response: (u16, String),
+    /// The delay between executing a request and responding.
     pub delay: Duration,
-    /// How often each path was asked for.
-    pub asked: BTreeMap<String, u64>,
-    /// How often each idempotency key came.
+    /// The number of requests for each path.
+    pub requests: BTreeMap<String, u64>,
+    /// The number of requests with each idempotency key.
     pub keys: BTreeMap<String, u64>,
-    /// How often each path and body was carried out: once a key.
-    pub carried_out: BTreeMap<(String, Vec<u8>), u64>,
+    /// The number of executions for each path and body. A request is executed once per idempotency key.
+    pub executed: BTreeMap<(String, Vec<u8>), u64>,
 }
 
-/// A running service. Ends when dropped.
+/// A running HTTP service. It stops when dropped.
 #[derive(Debug)]
 pub struct HttpService {
-    /// Where it listens.
+    /// The address that the service listens on.
     pub address: SocketAddr,
-    /// What it answers, and what it was asked.
-    pub replies: Arc<Mutex<Replies>>,
+    /// The configured response and the record of requests.
+    pub state: Arc<Mutex<ServiceState>>,
     task: JoinHandle<()>,
 }
 
 impl HttpService {
-    /// Listens on an address of this machine, and answers everything alike.
+    /// Starts a service that responds to every request with status 200 and the given body.
     ///
     /// # Errors
-    /// The address is taken.
-    pub async fn start(address: SocketAddr, answer: &str) -> io::Result<Self> {
+    /// Returns an error if the address is in use.
+    pub async fn start(address: SocketAddr, response: &str) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let replies = Arc::new(Mutex::new(Replies { answer: (200, answer.to_owned()), ..Replies::default() }));
-        let shared = replies.clone();
+        let state =
+            Arc::new(Mutex::new(ServiceState { response: (200, response.to_owned()), ..ServiceState::default() }));
+        let shared = state.clone();
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let replies = shared.clone();
+                let state = shared.clone();
                 tokio::spawn(async move {
-                    // A client that goes away is its own business.
-                    let _ = serve(stream, &replies).await;
+                    // Errors only mean that the client disconnected.
+                    let _ = serve(stream, &state).await;
                 });
             }
         });
-        Ok(Self { address, replies, task })
+        Ok(Self { address, state, task })
     }
 
-    /// From now on it says this.
-    pub fn say(&self, status: u16, body: &str) {
-        self.replies.lock().answer = (status, body.to_owned());
+    /// Sets the response to all further requests.
+    pub fn respond_with(&self, status: u16, body: &str) {
+        self.state.lock().response = (status, body.to_owned());
     }
 }
 
@@ -69,7 +70,7 @@ impl Drop for HttpService {
     }
 }
 
-async fn serve(stream: TcpStream, replies: &Mutex<Replies>) -> io::Result<()> {
+async fn serve(stream: TcpStream, state: &Mutex<ServiceState>) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     stream.read_line(&mut line).await?;
@@ -88,20 +89,20 @@ async fn serve(stream: TcpStream, replies: &Mutex<Replies>) -> io::Result<()> {
     let mut body = vec![0; length.min(BODY_BYTES_MAX)];
     stream.read_exact(&mut body).await?;
     let (status, text, delay) = {
-        let mut replies = replies.lock();
-        *replies.asked.entry(path.clone()).or_default() += 1;
+        let mut state = state.lock();
+        *state.requests.entry(path.clone()).or_default() += 1;
         if let Some(key) = key {
-            let times = replies.keys.entry(key).or_default();
+            let times = state.keys.entry(key).or_default();
             *times += 1;
             if *times == 1 {
-                *replies.carried_out.entry((path, body)).or_default() += 1;
+                *state.executed.entry((path, body)).or_default() += 1;
             }
         }
-        let (status, text) = replies.answer.clone();
-        (status, text, replies.delay)
+        let (status, text) = state.response.clone();
+        (status, text, state.delay)
     };
     tokio::time::sleep(delay).await;
-    let head = format!("HTTP/1.1 {status} Said\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n", text.len());
+    let head = format!("HTTP/1.1 {status} Test\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n", text.len());
     stream.write_all(head.as_bytes()).await?;
     stream.write_all(text.as_bytes()).await?;
     stream.shutdown().await

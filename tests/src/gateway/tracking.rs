@@ -1,7 +1,8 @@
-//! Asset tracking: an escrow pays when a container has come to the retailer, by what both say of where they are.
+//! The asset tracking scenario. An escrow pays when the signed positions of a container and a retailer are close to
+//! each other.
 use super::{
-    Device, IAssetTracking, Protocol, Site, now_ms,
-    site::{WAIT, ether},
+    BrokerProtocol, GatewayTestbed, IAssetTracking, SimulatedDevice, now_ms,
+    testbed::{WAIT, ether},
 };
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_sol_types::SolValue;
@@ -11,25 +12,25 @@ use pervade_contracts::IThings;
 use serde_json::{Value, json};
 use std::{fmt, path::Path, time::Duration};
 
-/// What the goods cost, ether.
+/// The price of the goods, in ether.
 const PRICE: u64 = 3;
-/// Seconds until the customer may have the money back.
-const LIFE: u64 = 3_600;
-/// Where the retailer is, degrees.
+/// The time after which the customer can reclaim the funds, in seconds.
+const REFUND_AFTER_S: u64 = 3_600;
+/// The retailer's latitude and longitude.
 const RETAILER: (f64, f64) = (52.52, 13.405);
-/// Metres of a degree of latitude there.
-const METRES_A_DEGREE: f64 = 111_267.0;
-/// Older than the contract takes, milliseconds.
+/// The length of a degree of latitude at the retailer, in meters.
+const METERS_PER_DEGREE: f64 = 111_267.0;
+/// An age that exceeds the contract's limit, in milliseconds.
 const STALE_MS: u64 = 61_000;
 
-/// What came of it.
+/// The results of the asset tracking scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct TrackingReport {
-    /// From the last message at the broker to the supplier's money.
+    /// The time from publishing the arrival until the supplier is paid.
     pub paid_after: Duration,
-    /// Messages of both devices, valid or not.
+    /// The total number of messages, including invalid ones.
     pub messages: u64,
-    /// Times that the trigger fired: once at each arrival.
+    /// The number of times that the trigger fired, which is once per arrival.
     pub firings: u32,
 }
 
@@ -39,97 +40,100 @@ impl fmt::Display for TrackingReport {
         let seconds = paid_after.as_secs_f64();
         write!(
             f,
-            "{messages} messages, {firings} arrivals, one payment, {seconds:.2} s after the message that told of it"
+            "{messages} messages, {firings} arrivals, one payment, {seconds:.2} s after the arrival was published"
         )
     }
 }
 
-/// Runs it.
+/// Runs the asset tracking scenario.
 ///
 /// # Errors
-/// The supplier is paid for anything else than the first arrival, or not once for that.
-pub async fn asset_tracking(folder: &Path) -> eyre::Result<TrackingReport> {
-    let mut site = Site::start(folder, Protocol::Mqtt).await?;
+/// Returns an error unless the supplier is paid exactly once, for the first arrival.
+pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
+    let mut testbed = GatewayTestbed::start(dir, BrokerProtocol::Mqtt).await?;
     let model = include_str!("../../../contracts/models/position/model.json");
     let mapping = include_str!("../../../contracts/models/position/owntracks.mapping.json");
-    let (_, mapping) = site.owner.define(model, mapping).await?;
-    let (container, retailer) = (Device::new("container"), Device::new("retailer"));
-    site.register(&[&container, &retailer]).await?;
-    let arguments = (container.id(), retailer.id(), site.supplier, now_ms() / 1_000 + LIFE).abi_encode_params();
+    let (_, mapping) = testbed.owner.define(model, mapping).await?;
+    let (container, retailer) = (SimulatedDevice::new("container"), SimulatedDevice::new("retailer"));
+    testbed.register(&[&container, &retailer]).await?;
+    let arguments =
+        (container.id(), retailer.id(), testbed.supplier, now_ms() / 1_000 + REFUND_AFTER_S).abi_encode_params();
     let code = include_str!("../../contracts/AssetTracking.hex");
-    let escrow = site.deploy(code, arguments, PRICE, &[&container, &retailer]).await?;
-    site.owner.call(escrow, &IAssetTracking::armCall {}, ether(1)).await?;
+    let escrow = testbed.deploy(code, arguments, PRICE, &[&container, &retailer]).await?;
+    testbed.owner.call(escrow, &IAssetTracking::armCall {}, ether(1)).await?;
     let mut tracker = Tracker { mapping, sequence: 0 };
 
-    // Stale, apart, wrongly signed, replayed, and replayed under another number: nothing.
+    // Stale, distant, forged, replayed and renumbered positions have no effect.
     let stale = tracker.at(&container, 10.0, now_ms() - STALE_MS);
     let here = tracker.at(&retailer, 0.0, now_ms());
-    site.tell(&[here, stale.clone()]).await?;
+    testbed.publish_and_wait(&[here, stale.clone()]).await?;
     let apart = tracker.at(&container, 1_000.0, now_ms());
-    site.tell(&[apart]).await?;
-    let mut forged = tracker.at(&Device::new("stranger"), 10.0, now_ms());
+    testbed.publish_and_wait(&[apart]).await?;
+    let mut forged = tracker.at(&SimulatedDevice::new("attacker"), 10.0, now_ms());
     forged["thing"] = json!(container.id());
     let mut renumbered = stale.clone();
     tracker.sequence += 1;
     renumbered["sequence"] = json!(tracker.sequence);
-    site.tell(&[forged, stale, renumbered]).await?;
-    site.ensure_earned(0, "the supplier is paid, and the goods are not there").await?;
-    ensure!(site.firings(escrow).await? == 0, "the goods have arrived without being there");
+    testbed.publish_and_wait(&[forged, stale, renumbered]).await?;
+    testbed.ensure_earned(0, "the supplier was paid before the goods arrived").await?;
+    ensure!(testbed.firings(escrow).await? == 0, "the trigger fired before the goods arrived");
 
-    // There: one payment, which nobody sent.
+    // The arrival causes one payment, without any user transaction.
     let here = tracker.at(&retailer, 0.0, now_ms());
-    site.tell(&[here]).await?;
+    testbed.publish_and_wait(&[here]).await?;
     let there = tracker.at(&container, 10.0, now_ms());
-    site.publish(&[there]).await?;
-    let trigger = site.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
-    let asked = IThings::triggerOfCall { triggerId: trigger };
-    let paid_after = site.owner.wait_for(THINGS_ADDRESS, &asked, WAIT, |found| found.firings == 1).await?;
-    site.settle().await?;
-    site.ensure_earned(PRICE, "the supplier did not get the price").await?;
-    ensure_paid_by_the_protocol(&site, escrow).await?;
+    testbed.publish(&[there]).await?;
+    let trigger = testbed.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
+    let query = IThings::triggerOfCall { triggerId: trigger };
+    let paid_after = testbed.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
+    testbed.settle().await?;
+    testbed.ensure_earned(PRICE, "the supplier was not paid").await?;
+    ensure_paid_by_the_protocol(&testbed, escrow).await?;
 
-    // Over the border and back, and truly away and back: no second payment.
-    for metres in [49.0, 55.0, 45.0, 65.0, 50.0] {
-        let moved = tracker.at(&container, metres, now_ms());
-        site.tell(&[moved]).await?;
+    // Neither jitter across the boundary nor a second arrival causes another payment.
+    for meters in [49.0, 55.0, 45.0, 65.0, 50.0] {
+        let moved = tracker.at(&container, meters, now_ms());
+        testbed.publish_and_wait(&[moved]).await?;
     }
-    ensure!(site.firings(escrow).await? == 1, "jitter across the border is an arrival");
-    for (place, metres) in [(&container, 200.0), (&retailer, 0.0), (&container, 10.0)] {
-        let moved = tracker.at(place, metres, now_ms());
-        site.tell(&[moved]).await?;
+    ensure!(testbed.firings(escrow).await? == 1, "jitter across the boundary counted as an arrival");
+    for (device, meters) in [(&container, 200.0), (&retailer, 0.0), (&container, 10.0)] {
+        let moved = tracker.at(device, meters, now_ms());
+        testbed.publish_and_wait(&[moved]).await?;
     }
-    site.ensure_earned(PRICE, "the supplier is paid again").await?;
-    ensure_paid_by_the_protocol(&site, escrow).await?;
-    Ok(TrackingReport { paid_after, messages: tracker.sequence, firings: site.firings(escrow).await? })
+    testbed.ensure_earned(PRICE, "the supplier was paid twice").await?;
+    ensure_paid_by_the_protocol(&testbed, escrow).await?;
+    Ok(TrackingReport { paid_after, messages: tracker.sequence, firings: testbed.firings(escrow).await? })
 }
 
-/// Makes messages of OwnTracks.
+/// Builds OwnTracks location messages.
 struct Tracker {
     mapping: B256,
     sequence: u64,
 }
 
 impl Tracker {
-    /// A device is so many metres north of the retailer.
-    fn at(&mut self, device: &Device, metres: f64, observed_at_ms: u64) -> Value {
+    /// Returns a message that places a device `meters` north of the retailer.
+    fn at(&mut self, device: &SimulatedDevice, meters: f64, observed_at_ms: u64) -> Value {
         self.sequence += 1;
-        let (latitude, longitude) = (RETAILER.0 + metres / METRES_A_DEGREE, RETAILER.1);
+        let (latitude, longitude) = (RETAILER.0 + meters / METERS_PER_DEGREE, RETAILER.1);
         let seconds = observed_at_ms / 1_000;
         let payload = format!(r#"{{"_type":"location","lat":{latitude:.7},"lon":{longitude:.7},"tst":{seconds}}}"#);
-        device.say(self.sequence, observed_at_ms, self.mapping, payload.as_bytes())
+        device.signed_json(self.sequence, observed_at_ms, self.mapping, payload.as_bytes())
     }
 }
 
-/// The escrow paid once, in a transaction of the system account.
-async fn ensure_paid_by_the_protocol(site: &Site, escrow: Address) -> eyre::Result<()> {
+/// Checks that the escrow paid exactly once, in a system transaction.
+async fn ensure_paid_by_the_protocol(testbed: &GatewayTestbed, escrow: Address) -> eyre::Result<()> {
     let filter = json!([{
         "address": escrow, "fromBlock": "0x0", "toBlock": "latest", "topics": [keccak256("Arrived(uint64,uint256)")]
     }]);
-    let logs = site.owner.rpc.call("eth_getLogs", filter).await?;
-    let [log] = logs.as_array().map(Vec::as_slice).unwrap_or_default() else { eyre::bail!("not one payment: {logs}") };
+    let logs = testbed.owner.rpc.call("eth_getLogs", filter).await?;
+    let [log] = logs.as_array().map(Vec::as_slice).unwrap_or_default() else {
+        eyre::bail!("expected exactly one payment: {logs}")
+    };
     let paid = U256::from_str_radix(log["data"].as_str().and_then(|data| data.get(66..)).wrap_err("no data")?, 16)?;
     ensure!(paid == ether(PRICE), "{paid} wei were paid");
-    let transaction = site.owner.rpc.call("eth_getTransactionByHash", json!([log["transactionHash"]])).await?;
+    let transaction = testbed.owner.rpc.call("eth_getTransactionByHash", json!([log["transactionHash"]])).await?;
     let from: Address = serde_json::from_value(transaction["from"].clone())?;
     ensure!(from == SYSTEM_ACCOUNT, "{from} sent the payment");
     Ok(())

@@ -1,4 +1,4 @@
-//! The ten development accounts, and signed transactions of theirs.
+//! The ten development accounts, and helpers that sign transactions.
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
@@ -7,41 +7,41 @@ use alloy_signer_local::PrivateKeySigner;
 use pervade_node::dev::mnemonic_accounts;
 use std::sync::LazyLock;
 
-/// Chain id of `pervade node --dev`.
+/// The chain ID of `pervade node --dev`.
 pub const DEV_CHAIN_ID: u64 = 1337;
 static DEV_ACCOUNTS: LazyLock<Vec<PrivateKeySigner>> =
     LazyLock::new(|| mnemonic_accounts(10).expect("the mnemonic is a constant"));
 
-/// What a transaction offers, wei per gas.
+/// The fees that a transaction offers, in wei per gas.
 #[derive(Debug, Clone, Copy)]
 pub struct Fees {
-    /// Ceiling of base fee and tip together.
+    /// The maximum of the base fee plus the priority fee.
     pub max_fee: u128,
-    /// Tip.
+    /// The priority fee.
     pub tip: u128,
 }
 
 impl Default for Fees {
-    /// Far above any base fee of a development chain.
+    /// Returns fees that are far above the base fee of a development chain.
     fn default() -> Self {
         Self { max_fee: 100_000_000_000, tip: 1_000_000_000 }
     }
 }
 
-/// The development account with this index, 0 to 9.
+/// Returns the development account with the given index.
 ///
 /// # Panics
-/// There is no such account.
+/// Panics if `index` is greater than 9.
 pub fn dev_account(index: u32) -> PrivateKeySigner {
     DEV_ACCOUNTS[index as usize].clone()
 }
 
-/// All ten.
+/// Returns all ten development accounts.
 pub fn dev_accounts() -> Vec<PrivateKeySigner> {
     DEV_ACCOUNTS.clone()
 }
 
-/// Signs a transfer of ether. Returns the transaction's hash and its encoding (EIP-2718).
+/// Signs an ether transfer. Returns the transaction's hash and its EIP-2718 encoding.
 pub fn sign_transfer(
     signer: &PrivateKeySigner,
     chain_id: u64,
@@ -53,7 +53,7 @@ pub fn sign_transfer(
     sign(signer, chain_id, nonce, TxKind::Call(to), value, Bytes::new(), 21_000, fees)
 }
 
-/// Signs a call of a contract.
+/// Signs a contract call.
 pub fn sign_call(
     signer: &PrivateKeySigner,
     chain_id: u64,
@@ -66,7 +66,7 @@ pub fn sign_call(
     sign(signer, chain_id, nonce, TxKind::Call(to), U256::ZERO, input, gas, fees)
 }
 
-/// Signs the creation of a contract; its address is `signer.address().create(nonce)`.
+/// Signs a contract deployment. The contract's address is `signer.address().create(nonce)`.
 pub fn sign_deploy(
     signer: &PrivateKeySigner,
     chain_id: u64,
@@ -78,7 +78,7 @@ pub fn sign_deploy(
     sign(signer, chain_id, nonce, TxKind::Create, U256::ZERO, code, gas, fees)
 }
 
-/// Signs any call or creation, with value.
+/// Signs an arbitrary EIP-1559 transaction.
 #[expect(clippy::too_many_arguments, reason = "the fields of a transaction")]
 pub fn sign(
     signer: &PrivateKeySigner,

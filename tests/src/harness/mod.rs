@@ -1,7 +1,7 @@
-//! Starting, asking and killing a node, shared by all tests.
+//! Shared helpers that start, query and kill node processes.
 mod accounts;
-mod beside;
 mod binary;
+mod external;
 mod governance;
 mod node;
 mod ports;
@@ -12,8 +12,8 @@ mod signer;
 mod token;
 
 pub use accounts::{DEV_CHAIN_ID, Fees, dev_account, dev_accounts, sign, sign_call, sign_deploy, sign_transfer};
-pub use beside::run_at;
 pub use binary::pervade_binary;
+pub use external::run_at;
 pub use governance::{Change, GOVERNANCE, enacted};
 pub use node::{ExitedCommand, NodeOptions, RunningNode, ValidatorKey, run_command};
 pub use ports::{free_port_range, free_ports};

@@ -1,4 +1,4 @@
-//! Runs the binary: as a node that answers, or as a command that ends.
+//! Runs the `pervade` binary, either as a long-running node or as a one-shot command.
 use super::{Rpc, free_ports, pervade_binary};
 use eyre::{Context, bail, eyre};
 use serde_json::json;
@@ -11,38 +11,38 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for the first answer of a node that was just started.
+/// The timeout for a node's first RPC response after it starts.
 const READY_MAX: Duration = Duration::from_secs(60);
-/// Time between two questions while waiting for it.
+/// The polling interval while waiting for a process.
 const READY_POLL: Duration = Duration::from_millis(5);
-/// Longest wait for a node that was asked to stop.
+/// The timeout for a node to exit after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(30);
-/// Longest run of a command that should end by itself.
+/// The timeout for a one-shot command.
 const COMMAND_MAX: Duration = Duration::from_secs(60);
-/// How much of a log is shown when a node failed, bytes.
+/// The number of log bytes to include in an error.
 const LOG_TAIL: usize = 4000;
 
-/// How to start a node.
+/// The configuration with which a node is started.
 #[derive(Debug, Clone)]
 pub struct NodeOptions {
     datadir: PathBuf,
     args: Vec<OsString>,
     env: Vec<(OsString, OsString)>,
-    folder: Option<PathBuf>,
-    /// Another one than the binary under test.
+    working_dir: Option<PathBuf>,
+    /// A binary to run instead of the one under test.
     binary: Option<PathBuf>,
-    /// Network namespace, and the address of its host.
+    /// The network namespace to run in, and the node's IP address there.
     namespace: Option<(String, String)>,
     log: PathBuf,
 }
 
 impl NodeOptions {
-    /// A development node (`--dev`) with this data directory. Its log is appended to a file beside that.
+    /// Configures a development node (`--dev`). Its log is appended to a file next to the data directory.
     pub fn dev(datadir: &Path) -> Self {
         Self::new(datadir).arg("--dev")
     }
 
-    /// A node of the network that `chain` describes; it makes blocks if `key` is given.
+    /// Configures a node for the genesis file `chain`. The node is a validator if `key` is given.
     pub fn chain(datadir: &Path, chain: &Path, key: Option<&ValidatorKey<'_>>) -> Self {
         let options = Self::new(datadir).arg("--chain").arg(chain);
         match key {
@@ -51,18 +51,18 @@ impl NodeOptions {
         }
     }
 
-    /// A node that runs in `folder`, to which the paths of its settings are relative.
-    pub fn of_folder(datadir: &Path, folder: &Path) -> Self {
-        Self { folder: Some(folder.to_owned()), ..Self::new(datadir) }
+    /// Configures a node whose working directory is `working_dir`. Paths in its settings are relative to that directory.
+    pub fn in_working_dir(datadir: &Path, working_dir: &Path) -> Self {
+        Self { working_dir: Some(working_dir.to_owned()), ..Self::new(datadir) }
     }
 
-    /// In a network namespace (`ip netns`), whose host has this address.
+    /// Runs the node in a network namespace (`ip netns`), where it has the given IP address.
     pub fn in_namespace(mut self, name: &str, address: &str) -> Self {
         self.namespace = Some((name.to_owned(), address.to_owned()));
         self.arg("--http.addr").arg("0.0.0.0").arg("--ws.addr").arg("0.0.0.0")
     }
 
-    /// Runs this binary, of another version.
+    /// Runs a different binary, such as an older version.
     pub fn binary(self, binary: &Path) -> Self {
         Self { binary: Some(binary.to_owned()), ..self }
     }
@@ -77,8 +77,8 @@ impl NodeOptions {
                 command
             }
         };
-        if let Some(folder) = &self.folder {
-            command.current_dir(folder);
+        if let Some(dir) = &self.working_dir {
+            command.current_dir(dir);
         }
         Ok(command)
     }
@@ -89,7 +89,7 @@ impl NodeOptions {
             datadir: datadir.to_owned(),
             args: Vec::new(),
             env: Vec::new(),
-            folder: None,
+            working_dir: None,
             binary: None,
             namespace: None,
             log,
@@ -108,7 +108,7 @@ impl NodeOptions {
         self
     }
 
-    /// Where the node's output goes.
+    /// Returns the path of the node's log file.
     pub fn log(&self) -> &Path {
         &self.log
     }
@@ -117,40 +117,40 @@ impl NodeOptions {
 /// A validator's key for [`NodeOptions::chain`].
 #[derive(Debug, Clone, Copy)]
 pub struct ValidatorKey<'a> {
-    /// Keystore file.
+    /// The keystore file.
     pub keystore: &'a Path,
-    /// File with its password.
+    /// The file that contains the keystore's password.
     pub password: &'a Path,
 }
 
-/// A node that answers. Killed when dropped.
+/// A running node. It is killed when dropped.
 #[derive(Debug)]
 pub struct RunningNode {
     child: Child,
     log: PathBuf,
-    /// Client of its HTTP server.
+    /// A client for the node's HTTP endpoint.
     pub rpc: Rpc,
-    /// Address of its WebSocket server.
+    /// The URL of the node's WebSocket endpoint.
     pub ws_url: String,
-    /// Ports of HTTP and WebSocket.
+    /// The HTTP and WebSocket ports.
     pub ports: [u16; 2],
-    /// From the start of the process to the first answer.
+    /// The time from starting the process until its first RPC response.
     pub ready_after: Duration,
 }
 
 impl RunningNode {
-    /// Starts a node on free ports and waits until it answers.
+    /// Starts a node on free ports and waits until it responds.
     ///
     /// # Errors
-    /// It ends, or does not answer in time: with the end of its log.
+    /// Returns an error with the end of the node's log if the node exits or does not respond in time.
     pub async fn start(options: &NodeOptions) -> eyre::Result<Self> {
         Self::start_at(options, free_ports()?).await
     }
 
-    /// Starts a node with HTTP and WebSocket on these ports and waits until it answers.
+    /// Starts a node on the given HTTP and WebSocket ports and waits until it responds.
     ///
     /// # Errors
-    /// As [`Self::start`].
+    /// Returns the same errors as [`Self::start`].
     pub async fn start_at(options: &NodeOptions, ports: [u16; 2]) -> eyre::Result<Self> {
         let [http, ws] = ports;
         let output = File::options().create(true).append(true).open(&options.log)?;
@@ -168,7 +168,7 @@ impl RunningNode {
             .stdout(output.try_clone()?)
             .stderr(output)
             .spawn()
-            .wrap_err("the node cannot be started")?;
+            .wrap_err("failed to start the node")?;
         let mut node = Self {
             child,
             log: options.log.clone(),
@@ -177,13 +177,13 @@ impl RunningNode {
             ports,
             ready_after: Duration::ZERO,
         };
-        // One that fetches a snapshot answers that it does.
+        // A node that is downloading a snapshot responds with a JSON-RPC error, which counts as ready.
         while node.rpc.call("eth_blockNumber", json!([])).await.is_err_and(|error| error.is_transport()) {
             if let Some(status) = node.child.try_wait()? {
-                bail!("the node ended at start ({status}):\n{}", node.log_tail());
+                bail!("the node exited during startup ({status}):\n{}", node.log_tail());
             }
             if started.elapsed() > READY_MAX {
-                bail!("the node does not answer after {READY_MAX:?}:\n{}", node.log_tail());
+                bail!("the node did not respond within {READY_MAX:?}:\n{}", node.log_tail());
             }
             tokio::time::sleep(READY_POLL).await;
         }
@@ -191,48 +191,48 @@ impl RunningNode {
         Ok(node)
     }
 
-    /// Process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Has not ended.
+    /// Returns whether the process is still running.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// `kill -9`, and waits for the end.
+    /// Kills the node with SIGKILL and waits for it to exit.
     ///
     /// # Errors
-    /// The process had ended by itself before.
+    /// Returns an error if the node had already exited.
     pub fn kill(&mut self) -> eyre::Result<()> {
         if let Some(status) = self.child.try_wait()? {
-            bail!("the node had ended by itself ({status}):\n{}", self.log_tail());
+            bail!("the node had already exited ({status}):\n{}", self.log_tail());
         }
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Stops the node with SIGTERM and returns its exit status.
     ///
     /// # Errors
-    /// It does not end in time.
+    /// Returns an error if the node does not exit in time.
     pub async fn stop(mut self) -> eyre::Result<ExitStatus> {
         terminate(self.pid())?;
-        let asked = Instant::now();
+        let signaled = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(status);
             }
-            if asked.elapsed() > STOP_MAX {
-                bail!("the node still runs {STOP_MAX:?} after SIGTERM:\n{}", self.log_tail());
+            if signaled.elapsed() > STOP_MAX {
+                bail!("the node is still running {STOP_MAX:?} after SIGTERM:\n{}", self.log_tail());
             }
             tokio::time::sleep(READY_POLL).await;
         }
     }
 
-    /// Port of its page of metrics, from the line that it logs when it has started.
+    /// Returns the port of the metrics endpoint, which is parsed from the node's startup log.
     pub fn metrics_port(&self) -> Option<u16> {
         let log = self.log();
         let (_, rest) = log.rsplit_once("metrics")?;
@@ -240,12 +240,12 @@ impl RunningNode {
         port.chars().take_while(char::is_ascii_digit).collect::<String>().parse().ok()
     }
 
-    /// Everything it printed, this run and earlier ones with the same data directory.
+    /// Returns the node's log, including earlier runs with the same data directory.
     pub fn log(&self) -> String {
         std::fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
     }
 
-    /// The end of what it printed.
+    /// Returns the end of the node's log.
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let start = log.len().saturating_sub(LOG_TAIL);
@@ -255,33 +255,34 @@ impl RunningNode {
 
 impl Drop for RunningNode {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Sends SIGTERM: the standard library only sends SIGKILL.
+/// Sends SIGTERM with the `kill` command, because the standard library can only send SIGKILL.
 fn terminate(pid: u32) -> eyre::Result<()> {
     let status = Command::new("kill").args(["-TERM", &pid.to_string()]).status()?;
     status.success().then_some(()).ok_or_else(|| eyre!("kill -TERM {pid}: {status}"))
 }
 
-/// What a command that ended by itself left.
+/// The exit status and output of a finished command.
 #[derive(Debug)]
 pub struct ExitedCommand {
-    /// How it ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// Standard output.
+    /// The standard output.
     pub stdout: String,
-    /// Standard error.
+    /// The standard error.
     pub stderr: String,
 }
 
-/// Runs `pervade` with these arguments until it ends.
+/// Runs `pervade` with the given arguments and waits for it to exit.
 ///
 /// # Errors
-/// It cannot be started, or does not end within a minute (it is killed then).
+/// Returns an error if the command cannot be started. A command that runs for more than a minute is killed and also
+/// returns an error.
 pub fn run_command<I>(args: I) -> eyre::Result<ExitedCommand>
 where
     I: IntoIterator,
@@ -302,7 +303,7 @@ where
         if started.elapsed() > COMMAND_MAX {
             child.kill()?;
             child.wait()?;
-            bail!("the command did not end within {COMMAND_MAX:?}");
+            bail!("the command did not exit within {COMMAND_MAX:?}");
         }
         std::thread::sleep(READY_POLL);
     };
@@ -314,7 +315,7 @@ fn read_all(pipe: Option<impl Read + Send + 'static>) -> std::thread::JoinHandle
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
         if let Some(mut pipe) = pipe {
-            // What was read before an error is shown.
+            // Keep the output that was read before an error.
             let _ = pipe.read_to_end(&mut bytes);
         }
         String::from_utf8_lossy(&bytes).into_owned()

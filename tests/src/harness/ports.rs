@@ -1,4 +1,4 @@
-//! Ports for programs that are about to start.
+//! Allocates ports for processes that are about to start.
 use eyre::bail;
 use parking_lot::Mutex;
 use std::{
@@ -6,15 +6,15 @@ use std::{
     net::{TcpListener, UdpSocket},
 };
 
-/// How often a free place is looked for.
+/// The number of attempts to find a free port range.
 const TRIES: usize = 100;
-/// Ports that this process has given away: whoever is to listen there may still be starting.
-static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+/// The ports that this process has allocated. They may still appear free while their process is starting.
+static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// Ports that were free a moment ago, each given away once.
+/// Returns ports that are currently free. No port is returned twice.
 ///
 /// # Errors
-/// The machine has none left.
+/// Returns an error if no free port is found.
 pub fn free_ports<const N: usize>() -> eyre::Result<[u16; N]> {
     let mut ports = [0; N];
     for port in &mut ports {
@@ -23,23 +23,23 @@ pub fn free_ports<const N: usize>() -> eyre::Result<[u16; N]> {
     Ok(ports)
 }
 
-/// The first of so many neighbouring ports that are free for TCP and UDP.
+/// Returns the first of `count` consecutive ports that are free for both TCP and UDP.
 ///
 /// # Errors
-/// There are none.
+/// Returns an error if no such range is found.
 pub fn free_port_range(count: usize) -> eyre::Result<u16> {
     let count = u16::try_from(count)?;
     let is_free =
         |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok() && UdpSocket::bind(("127.0.0.1", port)).is_ok();
-    let mut given = GIVEN.lock();
+    let mut allocated = ALLOCATED.lock();
     for _ in 0..TRIES {
-        // Below the range from which the system takes ports for outgoing connections.
+        // Stay below the ephemeral port range, which the system uses for outgoing connections.
         let first = rand::random_range(10_000..32_000 - count);
         let range = first..first + count;
-        if range.clone().all(|port| !given.contains(&port) && is_free(port)) {
-            given.extend(range);
+        if range.clone().all(|port| !allocated.contains(&port) && is_free(port)) {
+            allocated.extend(range);
             return Ok(first);
         }
     }
-    bail!("no {count} neighbouring ports are free")
+    bail!("found no {count} consecutive free ports")
 }

@@ -1,4 +1,4 @@
-//! Proofs of accounts and slots, as nodes answer them, checked against a state root.
+//! Fetches account and storage proofs and verifies them against a state root.
 use super::Rpc;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_trie::{Nibbles, TrieAccount, proof::verify_proof};
@@ -6,43 +6,43 @@ use eyre::{WrapErr, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// What `eth_getProof` answers (EIP-1186). Nothing of it is true before [`Self::verify`] says so.
+/// The response of `eth_getProof` (EIP-1186). It is untrusted until [`Self::verify`] succeeds.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Proof {
-    /// Transactions of the account.
+    /// The account's nonce.
     pub nonce: U256,
-    /// Its money, wei.
+    /// The account's balance, in wei.
     pub balance: U256,
     storage_hash: B256,
     code_hash: B256,
     account_proof: Vec<Bytes>,
-    /// Its slots, in the order in which they were asked for.
+    /// The storage proofs, in the order in which the slots were requested.
     pub storage_proof: Vec<SlotProof>,
 }
 
-/// A slot in a [`Proof`].
+/// The proof of one storage slot in a [`Proof`].
 #[derive(Debug, Deserialize)]
 pub struct SlotProof {
-    /// What is in it; zero: nothing.
+    /// The slot's value, which is zero for an empty slot.
     pub value: U256,
     proof: Vec<Bytes>,
 }
 
 impl Proof {
-    /// Asks a node for an account and some of its slots at a block: its number, or a tag.
+    /// Fetches the proof of an account and some of its slots. `block` is a block number or tag.
     ///
     /// # Errors
-    /// The node does not answer, or not in the form of the standard.
-    pub async fn ask(rpc: &Rpc, address: Address, slots: &[B256], block: &Value) -> eyre::Result<Self> {
-        let answer = rpc.call("eth_getProof", json!([address, slots, block])).await?;
-        serde_json::from_value(answer).wrap_err("eth_getProof")
+    /// Returns an error if the call fails or the response is malformed.
+    pub async fn fetch(rpc: &Rpc, address: Address, slots: &[B256], block: &Value) -> eyre::Result<Self> {
+        let response = rpc.call("eth_getProof", json!([address, slots, block])).await?;
+        serde_json::from_value(response).wrap_err("eth_getProof")
     }
 
-    /// Checks that the account and all slots that were asked for are under a state root as the answer says.
+    /// Verifies the account and all requested slots against a state root.
     ///
     /// # Errors
-    /// A path does not lead from the root to what the answer says, or a slot is left out.
+    /// Returns an error if a Merkle proof is invalid or a slot is missing.
     pub fn verify(&self, root: B256, address: Address, slots: &[B256]) -> eyre::Result<()> {
         let account = TrieAccount {
             nonce: self.nonce.saturating_to(),

@@ -1,4 +1,4 @@
-//! A plain JSON-RPC client over HTTP.
+//! A minimal JSON-RPC client over HTTP.
 use alloy_primitives::U256;
 use serde_json::{Value, json};
 use std::{
@@ -6,26 +6,26 @@ use std::{
     time::Duration,
 };
 
-/// Longest wait for an answer.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// The timeout for a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a call has no result.
+/// The reason why a call failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum RpcFailure {
-    /// No answer, or none that is JSON-RPC.
-    #[error("no answer: {reason}")]
+    /// The node did not respond, or its response was not JSON-RPC.
+    #[error("no response: {reason}")]
     Transport {
-        /// What the client saw.
+        /// The underlying error.
         reason: String,
     },
-    /// The node answered with an error object.
+    /// The node responded with an error object.
     #[error("error {code}: {message}")]
-    Refused {
-        /// The error's code.
+    Rejected {
+        /// The error code.
         code: i64,
-        /// Its message.
+        /// The error message.
         message: String,
-        /// Its data, `null` if there is none.
+        /// The error data, or `null` if there is none.
         data: Value,
     },
 }
@@ -35,13 +35,13 @@ impl RpcFailure {
         Self::Transport { reason: reason.to_string() }
     }
 
-    /// The node did not get to answer: it may be dead.
+    /// Returns whether the call got no valid response, which may mean that the node is down.
     pub fn is_transport(&self) -> bool {
         matches!(self, Self::Transport { .. })
     }
 }
 
-/// A client of one node. Clones by reference only: ids count up per client.
+/// A client for one node. It is not `Clone`, because it numbers its requests.
 #[derive(Debug)]
 pub struct Rpc {
     url: String,
@@ -50,44 +50,45 @@ pub struct Rpc {
 }
 
 impl Rpc {
-    /// A client for `url`, with a connection pool of its own.
+    /// Creates a client for `url` with its own connection pool.
     ///
     /// # Panics
-    /// Never in practice: without TLS the HTTP client has nothing to fail on.
+    /// Panics if the HTTP client cannot be built, which does not happen without TLS.
     pub fn new(url: impl Into<String>) -> Self {
-        let client = reqwest::Client::builder().no_proxy().timeout(ANSWER_MAX).build().expect("a plain HTTP client");
+        let client =
+            reqwest::Client::builder().no_proxy().timeout(RESPONSE_TIMEOUT).build().expect("a plain HTTP client");
         Self { url: url.into(), client, next_id: AtomicU64::new(1) }
     }
 
-    /// The node's HTTP address.
+    /// Returns the node's HTTP URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Calls a method.
+    /// Calls a method and returns its result.
     ///
     /// # Errors
-    /// See [`RpcFailure`].
+    /// Returns an [`RpcFailure`] if the node does not respond or responds with an error.
     pub async fn call(&self, method: &str, params: Value) -> Result<Value, RpcFailure> {
-        let answer = self.post(&self.request(method, params)).await?;
-        result_of(answer)
+        let response = self.post(&self.request(method, params)).await?;
+        result_of(response)
     }
 
-    /// Calls several methods in one batch; answers in the order of the calls.
+    /// Sends several calls in one batch, and returns their results in the same order.
     ///
     /// # Errors
-    /// The batch as a whole has no answer. Errors of single calls are inside.
+    /// Returns an error if the batch as a whole fails. Errors of individual calls are returned in the list.
     pub async fn batch(&self, calls: Vec<(&str, Value)>) -> Result<Vec<Result<Value, RpcFailure>>, RpcFailure> {
         let requests: Vec<Value> = calls.into_iter().map(|(method, params)| self.request(method, params)).collect();
-        let mut answers = match self.post(&Value::Array(requests.clone())).await? {
-            Value::Array(answers) => answers,
-            other => return Err(RpcFailure::transport(format!("a batch was answered with {other}"))),
+        let mut responses = match self.post(&Value::Array(requests.clone())).await? {
+            Value::Array(responses) => responses,
+            other => return Err(RpcFailure::transport(format!("unexpected response to a batch: {other}"))),
         };
-        if answers.len() != requests.len() {
-            return Err(RpcFailure::transport(format!("{} answers for {} calls", answers.len(), requests.len())));
+        if responses.len() != requests.len() {
+            return Err(RpcFailure::transport(format!("{} responses to {} calls", responses.len(), requests.len())));
         }
-        answers.sort_by_key(|answer| answer["id"].as_u64());
-        Ok(answers.into_iter().map(result_of).collect())
+        responses.sort_by_key(|response| response["id"].as_u64());
+        Ok(responses.into_iter().map(result_of).collect())
     }
 
     fn request(&self, method: &str, params: Value) -> Value {
@@ -103,24 +104,24 @@ impl Rpc {
     }
 }
 
-fn result_of(mut answer: Value) -> Result<Value, RpcFailure> {
-    if let Some(error) = answer.get("error") {
-        return Err(RpcFailure::Refused {
+fn result_of(mut response: Value) -> Result<Value, RpcFailure> {
+    if let Some(error) = response.get("error") {
+        return Err(RpcFailure::Rejected {
             code: error["code"].as_i64().unwrap_or_default(),
             message: error["message"].as_str().unwrap_or_default().to_owned(),
             data: error["data"].clone(),
         });
     }
-    match answer.get_mut("result") {
+    match response.get_mut("result") {
         Some(result) => Ok(result.take()),
-        None => Err(RpcFailure::transport(format!("neither result nor error: {answer}"))),
+        None => Err(RpcFailure::transport(format!("neither result nor error: {response}"))),
     }
 }
 
-/// A `0x` quantity of an answer.
+/// Parses a `0x`-prefixed hexadecimal quantity.
 ///
 /// # Errors
-/// It is none, or longer than 256 bits.
+/// Returns an error if the value is not a quantity or exceeds 256 bits.
 pub fn parse_quantity(value: &Value) -> eyre::Result<U256> {
     let text = value.as_str().ok_or_else(|| eyre::eyre!("not a quantity: {value}"))?;
     let digits = text.strip_prefix("0x").ok_or_else(|| eyre::eyre!("not a quantity: {text}"))?;

@@ -1,4 +1,4 @@
-//! `pervade signer`: a validator's key in a process of its own.
+//! Runs the remote signer, `pervade signer`, as a child process.
 use super::pervade_binary;
 use eyre::ensure;
 use std::{
@@ -7,27 +7,27 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-/// Where it listens, in the validator's folder.
+/// The signer's socket, relative to the validator's directory.
 pub const SIGNER_SOCKET: &str = "unix:signer.sock";
-/// Argument for a key that has signed nothing yet.
+/// The arguments for a key that has never signed.
 pub const SIGNER_NEW_KEY: [&str; 2] = ["--silent-through", "0"];
-/// Arguments for the key that a validator's folder has.
+/// The arguments that make the signer use the keystore in the validator's directory.
 pub const SIGNER_WITH_KEYSTORE: [&str; 4] = ["--listen", SIGNER_SOCKET, "--key", "validator.json"];
 
-/// `pervade signer` in the folder of a validator. Killed when dropped.
+/// A remote signer that runs in a validator's directory. It is killed when dropped.
 #[derive(Debug)]
 pub struct Signer(Child);
 
 impl Signer {
-    /// Starts it.
+    /// Starts the signer with additional arguments and environment variables.
     ///
     /// # Errors
-    /// It cannot be started, or its log not be written.
-    pub fn start(folder: &Path, arguments: &[&str], environment: &[(&str, &Path)]) -> eyre::Result<Self> {
-        let log = File::options().create(true).append(true).open(folder.join("signer.log"))?;
+    /// Returns an error if the process cannot be started or its log cannot be opened.
+    pub fn start(dir: &Path, arguments: &[&str], environment: &[(&str, &Path)]) -> eyre::Result<Self> {
+        let log = File::options().create(true).append(true).open(dir.join("signer.log"))?;
         let mut command = Command::new(pervade_binary()?);
-        command.current_dir(folder).arg("signer").args(arguments);
-        command.args(["--chain", "genesis.json", "--record", "record", "--password", "password.txt"]);
+        command.current_dir(dir).arg("signer").args(arguments);
+        command.args(["--chain", "genesis.json", "--sign-state", "record", "--password", "password.txt"]);
         command.envs(environment.iter().copied()).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok(Self(command.spawn()?))
     }
@@ -35,18 +35,18 @@ impl Signer {
 
 impl Drop for Signer {
     fn drop(&mut self) {
-        // It may have ended; nobody is left to tell if not.
+        // Errors are ignored, because the process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Takes the key out of a node's settings, and puts lines in its place.
+/// Replaces the validator key setting in a node's `node.toml` with `lines`.
 ///
 /// # Errors
-/// The settings cannot be read or written, or have no key.
-pub fn take_key(folder: &Path, lines: &str) -> eyre::Result<()> {
-    let file = folder.join("node.toml");
+/// Returns an error if the file cannot be read or written, or has no key setting.
+pub fn take_key(dir: &Path, lines: &str) -> eyre::Result<()> {
+    let file = dir.join("node.toml");
     let text = fs::read_to_string(&file)?;
     ensure!(text.contains("key = \"validator.json\""), "no key in {text}");
     Ok(fs::write(file, text.replace("key = \"validator.json\"", lines))?)

@@ -1,11 +1,11 @@
-//! go-car's archives: what is whole is read to its end, what is corrupt is refused. Its fuzzing inputs must only not
-//! bring the reader down.
+//! Runs the go-car test archives. Valid archives must be read completely and corrupt ones rejected. Fuzzer inputs only
+//! need to be handled without a panic.
 use super::{Verdict, expect};
-use pervade_evidence::{CarReader, EvidenceError, Tally};
+use pervade_attestation::{AttestationError, CarReader, CountingMeter};
 use std::path::Path;
 
-const INDEX: &str = "index of an archive, which is not read";
-const HASH: &str = "blocks of an archive with a hash function that is not supported";
+const INDEX: &str = "archive index";
+const HASH: &str = "archive blocks with an unsupported hash function";
 
 pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     let name = file.file_name()?.to_str()?;
@@ -19,12 +19,12 @@ pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(),
     if !name.ends_with(".car") {
         return None;
     }
-    // The suite says what is wrong with an archive in its name, nowhere else.
-    let wrong = ["corrupt", "zero-len", "v42"].iter().any(|mark| name.contains(mark));
+    // Only the file name indicates that an archive is invalid.
+    let invalid = ["corrupt", "zero-len", "v42"].iter().any(|mark| name.contains(mark));
     let read = read(content);
     let unsupported = matches!(read, Ok(Blocks { unsupported: 1.., .. }));
-    let mut results = vec![("structure".to_owned(), expect(!wrong, read))];
-    if unsupported && !wrong {
+    let mut results = vec![("structure".to_owned(), expect(!invalid, read))];
+    if unsupported && !invalid {
         results.push(("blocks".to_owned(), Err(Verdict::Skipped(HASH))));
     }
     Some(results)
@@ -34,21 +34,21 @@ struct Blocks {
     unsupported: usize,
 }
 
-fn read(archive: &[u8]) -> Result<Blocks, EvidenceError> {
-    let mut tally = Tally::default();
-    let mut reader = CarReader::new(archive, &mut tally)?;
+fn read(archive: &[u8]) -> Result<Blocks, AttestationError> {
+    let mut meter = CountingMeter::default();
+    let mut reader = CarReader::new(archive, &mut meter)?;
     let mut blocks = Blocks { unsupported: 0 };
     while let Some(block) = reader.next_block()? {
-        match block.check(&mut tally) {
+        match block.check(&mut meter) {
             Ok(_) => {}
-            Err(EvidenceError::UnsupportedHash { .. }) => blocks.unsupported += 1,
+            Err(AttestationError::UnsupportedHash { .. }) => blocks.unsupported += 1,
             Err(error) => return Err(error),
         }
     }
     Ok(blocks)
 }
 
-/// The bytes in a file of Go's fuzzer.
+/// Extracts the input bytes from a Go fuzzer corpus file.
 fn fuzz_input(content: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(content).ok()?;
     let quoted = text.strip_prefix("go test fuzz v1\n")?.trim().strip_prefix("[]byte(\"")?.strip_suffix("\")")?;

@@ -1,15 +1,16 @@
-//! The COSE working group's examples, as far as they are COSE_Sign1 and COSE_Sign.
+//! Runs the COSE working group's examples of COSE_Sign1 and COSE_Sign.
 use super::{Verdict, expect};
-use pervade_evidence::{EvidenceError, KeyType, PublicKey, Sign, Sign1, Tally};
+use pervade_attestation::{AttestationError, CountingMeter, KeyType, PublicKey, Sign, Sign1};
 use serde_json::Value;
 use std::path::Path;
 
-const NOT_PROTECTED: &str = "algorithm outside of the protected header, which is refused";
-/// Forms of COSE messages that are not supported.
-const OTHERS: [(&str, &str); 4] = [("mac", MAC), ("mac0", MAC), ("encrypted", ENCRYPTION), ("enveloped", ENCRYPTION)];
+const NOT_PROTECTED: &str = "algorithm outside the protected header";
+/// The unsupported COSE message types, with their skip categories.
+const UNSUPPORTED_TYPES: [(&str, &str); 4] =
+    [("mac", MAC), ("mac0", MAC), ("encrypted", ENCRYPTION), ("enveloped", ENCRYPTION)];
 const MAC: &str = "message authentication code";
 const ENCRYPTION: &str = "encryption";
-const ALGORITHM: &str = "signature algorithm or curve that is not supported";
+const ALGORITHM: &str = "unsupported signature algorithm or curve";
 
 pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     file.extension().filter(|extension| *extension == "json")?;
@@ -26,37 +27,37 @@ fn check(test: &Value) -> Result<(), Verdict> {
     let valid = test["fail"] != true && input["fail"] != true;
     let message = hex::decode(test["output"]["cbor"].as_str().unwrap_or_default())?;
     let result = if let Some(signed) = input.get("sign0") {
-        check_one(&message, signed)?
+        verify_sign1(&message, signed)?
     } else if let Some(signed) = input.get("sign") {
-        check_several(&message, signed)?
+        verify_sign(&message, signed)?
     } else {
-        let other = OTHERS.iter().find(|(form, _)| input.get(form).is_some());
+        let other = UNSUPPORTED_TYPES.iter().find(|(form, _)| input.get(form).is_some());
         return Err(other.map_or_else(
-            || Verdict::Failed("a message of no form that COSE has".into()),
+            || Verdict::Failed("unknown COSE message type".into()),
             |(_, category)| Verdict::Skipped(category),
         ));
     };
     match result {
-        Err(EvidenceError::UnsupportedAlgorithm { .. }) if valid => Err(Verdict::Skipped(ALGORITHM)),
-        Err(EvidenceError::AlgorithmNotProtected) if valid => Err(Verdict::Skipped(NOT_PROTECTED)),
-        Ok(payload) if valid && payload != plaintext(input)? => Err(Verdict::Failed("another payload".into())),
+        Err(AttestationError::UnsupportedAlgorithm { .. }) if valid => Err(Verdict::Skipped(ALGORITHM)),
+        Err(AttestationError::AlgorithmNotProtected) if valid => Err(Verdict::Skipped(NOT_PROTECTED)),
+        Ok(payload) if valid && payload != plaintext(input)? => Err(Verdict::Failed("the payload differs".into())),
         result => expect(valid, result),
     }
 }
 
-/// The payload that the signer signed.
-fn check_one(message: &[u8], signer: &Value) -> Result<Result<Vec<u8>, EvidenceError>, Verdict> {
+/// Verifies a COSE_Sign1 message and returns its payload. The inner error is the verifier's.
+fn verify_sign1(message: &[u8], signer: &Value) -> Result<Result<Vec<u8>, AttestationError>, Verdict> {
     let key = public_key(signer)?.ok_or(Verdict::Skipped(ALGORITHM))?;
     let external = external(signer)?;
-    let mut tally = Tally::default();
-    Ok(Sign1::parse(message, &mut tally).and_then(|message| {
-        message.verify(&key, &external, &mut tally)?;
+    let mut meter = CountingMeter::default();
+    Ok(Sign1::parse(message, &mut meter).and_then(|message| {
+        message.verify(&key, &external, &mut meter)?;
         Ok(message.payload().to_vec())
     }))
 }
 
-/// The payload that all signers signed whose keys are of a kind that is supported.
-fn check_several(message: &[u8], signed: &Value) -> Result<Result<Vec<u8>, EvidenceError>, Verdict> {
+/// Verifies a COSE_Sign message for every signer with a supported key type, and returns its payload.
+fn verify_sign(message: &[u8], signed: &Value) -> Result<Result<Vec<u8>, AttestationError>, Verdict> {
     let mut signers = Vec::new();
     for signer in signed["signers"].as_array().into_iter().flatten() {
         if let Some(key) = public_key(signer)? {
@@ -67,10 +68,10 @@ fn check_several(message: &[u8], signed: &Value) -> Result<Result<Vec<u8>, Evide
     if signers.is_empty() {
         return Err(Verdict::Skipped(ALGORITHM));
     }
-    let mut tally = Tally::default();
-    Ok(Sign::parse(message, &mut tally).and_then(|message| {
+    let mut meter = CountingMeter::default();
+    Ok(Sign::parse(message, &mut meter).and_then(|message| {
         for (key, external) in &signers {
-            message.verify(key, external, &mut tally)?;
+            message.verify(key, external, &mut meter)?;
         }
         Ok(message.payload().to_vec())
     }))
@@ -92,7 +93,7 @@ fn plaintext(input: &Value) -> Result<Vec<u8>, Verdict> {
     }
 }
 
-/// A key of a kind that is supported.
+/// Returns the type and raw bytes of a key, or `None` if its type is unsupported.
 fn key(key: &Value) -> Option<(KeyType, Vec<u8>)> {
     let coordinate = |name: &str| match key[format!("{name}_hex")].as_str() {
         Some(digits) => hex::decode(digits).ok(),

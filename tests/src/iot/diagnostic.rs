@@ -1,21 +1,21 @@
-//! CBOR in diagnostic notation (RFC 8949, 8), as far as test suites use it.
+//! A parser for the subset of CBOR diagnostic notation (RFC 8949, section 8) that the test suites use.
 use std::{iter::Peekable, str::Chars};
 
 /// A CBOR item.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Item {
+pub(super) enum CborItem {
     Integer(i128),
     Bytes(Vec<u8>),
     Text(String),
-    Array(Vec<Item>),
-    Map(Vec<(Item, Item)>),
-    Tag(u64, Box<Item>),
+    Array(Vec<CborItem>),
+    Map(Vec<(CborItem, CborItem)>),
+    Tag(u64, Box<CborItem>),
     Simple(u8),
     Float(f64),
 }
 
-impl Item {
-    /// In the shortest form.
+impl CborItem {
+    /// Encodes the item with the shortest integer and length encodings.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.write(&mut out);
@@ -79,26 +79,26 @@ fn head(major: u8, argument: u64, out: &mut Vec<u8>) {
 }
 
 /// Parses one item.
-pub(super) fn parse(text: &str) -> Result<Item, String> {
-    let mut parser = Parser(text.chars().peekable());
+pub(super) fn parse(text: &str) -> Result<CborItem, String> {
+    let mut parser = DiagnosticParser(text.chars().peekable());
     let item = parser.item()?;
-    parser.space()?;
+    parser.skip_whitespace()?;
     match parser.0.next() {
         None => Ok(item),
-        Some(more) => Err(format!("{more:?} after the item")),
+        Some(more) => Err(format!("unexpected {more:?} after the item")),
     }
 }
 
-struct Parser<'a>(Peekable<Chars<'a>>);
+struct DiagnosticParser<'a>(Peekable<Chars<'a>>);
 
-impl Parser<'_> {
-    /// Skips blanks, commas and comments, which stand between slashes or after `#`.
-    fn space(&mut self) -> Result<(), String> {
+impl DiagnosticParser<'_> {
+    /// Skips whitespace, commas and comments. A comment is enclosed in slashes or follows a `#`.
+    fn skip_whitespace(&mut self) -> Result<(), String> {
         while let Some(next) = self.0.peek() {
             match next {
                 '/' => {
                     self.0.next();
-                    self.0.by_ref().find(|character| *character == '/').ok_or("a comment without end")?;
+                    self.0.by_ref().find(|character| *character == '/').ok_or("unterminated comment")?;
                 }
                 '#' => {
                     self.0.by_ref().find(|character| *character == '\n');
@@ -115,38 +115,38 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn item(&mut self) -> Result<Item, String> {
-        self.space()?;
-        match self.0.peek().copied().ok_or("nothing where an item should be")? {
+    fn item(&mut self) -> Result<CborItem, String> {
+        self.skip_whitespace()?;
+        match self.0.peek().copied().ok_or("expected an item")? {
             '{' => self.map(),
-            '[' => Ok(Item::Array(self.items('[', ']')?)),
+            '[' => Ok(CborItem::Array(self.items('[', ']')?)),
             '<' => self.embedded(),
-            '"' => Ok(Item::Text(self.quoted('"')?)),
-            '\'' => Ok(Item::Bytes(self.quoted('\'')?.into_bytes())),
+            '"' => Ok(CborItem::Text(self.quoted('"')?)),
+            '\'' => Ok(CborItem::Bytes(self.quoted('\'')?.into_bytes())),
             _ => self.word(),
         }
     }
 
-    fn map(&mut self) -> Result<Item, String> {
+    fn map(&mut self) -> Result<CborItem, String> {
         self.0.next();
         let mut entries = Vec::new();
         loop {
-            self.space()?;
+            self.skip_whitespace()?;
             if self.0.next_if_eq(&'}').is_some() {
-                return Ok(Item::Map(entries));
+                return Ok(CborItem::Map(entries));
             }
             let key = self.item()?;
-            self.space()?;
-            self.0.next_if_eq(&':').ok_or("no colon after a key")?;
+            self.skip_whitespace()?;
+            self.0.next_if_eq(&':').ok_or("expected a colon after the key")?;
             entries.push((key, self.item()?));
         }
     }
 
-    fn items(&mut self, open: char, close: char) -> Result<Vec<Item>, String> {
-        self.0.next_if_eq(&open).ok_or("no opening bracket")?;
+    fn items(&mut self, open: char, close: char) -> Result<Vec<CborItem>, String> {
+        self.0.next_if_eq(&open).ok_or("expected an opening bracket")?;
         let mut items = Vec::new();
         loop {
-            self.space()?;
+            self.skip_whitespace()?;
             if self.0.next_if_eq(&close).is_some() {
                 return Ok(items);
             }
@@ -154,20 +154,20 @@ impl Parser<'_> {
         }
     }
 
-    /// `<< item, ... >>`: bytes that hold the items.
-    fn embedded(&mut self) -> Result<Item, String> {
+    /// Parses `<< item, ... >>`, a byte string that contains the encoded items.
+    fn embedded(&mut self) -> Result<CborItem, String> {
         self.0.next();
         let items = self.items('<', '>')?;
         self.0.next_if_eq(&'>').ok_or("<< without >>")?;
-        Ok(Item::Bytes(items.iter().flat_map(Item::encode).collect()))
+        Ok(CborItem::Bytes(items.iter().flat_map(CborItem::encode).collect()))
     }
 
     fn quoted(&mut self, quote: char) -> Result<String, String> {
         self.0.next();
         let mut text = String::new();
         loop {
-            match self.0.next().ok_or("a quote without end")? {
-                '\\' => match self.0.next().ok_or("a quote without end")? {
+            match self.0.next().ok_or("unterminated string")? {
+                '\\' => match self.0.next().ok_or("unterminated string")? {
                     'n' => text.push('\n'),
                     't' => text.push('\t'),
                     'r' => text.push('\r'),
@@ -179,8 +179,8 @@ impl Parser<'_> {
         }
     }
 
-    /// A number, a name, a tag, or bytes with their encoding in front.
-    fn word(&mut self) -> Result<Item, String> {
+    /// Parses a number, a simple value, a tag, or a byte string with an encoding prefix.
+    fn word(&mut self) -> Result<CborItem, String> {
         let mut word = String::new();
         while let Some(next) = self.0.next_if(|next| next.is_alphanumeric() || matches!(next, '-' | '+' | '.' | '_')) {
             word.push(next);
@@ -189,28 +189,28 @@ impl Parser<'_> {
             ("h", Some('\'')) => {
                 let digits = self.quoted('\'')?;
                 let bare: String = digits.chars().filter(|digit| !digit.is_whitespace()).collect();
-                hex::decode(bare).map(Item::Bytes).map_err(|error| error.to_string())
+                hex::decode(bare).map(CborItem::Bytes).map_err(|error| error.to_string())
             }
             ("b64", Some('\'')) => {
                 let digits = self.quoted('\'')?;
-                super::claims::base64url(&digits).map(Item::Bytes).ok_or("malformed base64".to_owned())
+                super::claims::base64url(&digits).map(CborItem::Bytes).ok_or("malformed base64".to_owned())
             }
-            ("true", _) => Ok(Item::Simple(21)),
-            ("false", _) => Ok(Item::Simple(20)),
-            ("null", _) => Ok(Item::Simple(22)),
-            ("undefined", _) => Ok(Item::Simple(23)),
+            ("true", _) => Ok(CborItem::Simple(21)),
+            ("false", _) => Ok(CborItem::Simple(20)),
+            ("null", _) => Ok(CborItem::Simple(22)),
+            ("undefined", _) => Ok(CborItem::Simple(23)),
             (tag, Some('(')) => {
-                let tag = tag.parse().map_err(|_| format!("tag {tag:?}"))?;
+                let tag = tag.parse().map_err(|_| format!("invalid tag {tag:?}"))?;
                 let mut inner = self.items('(', ')')?;
                 match (inner.pop(), inner.is_empty()) {
-                    (Some(item), true) => Ok(Item::Tag(tag, Box::new(item))),
-                    _ => Err("a tag needs one item".into()),
+                    (Some(item), true) => Ok(CborItem::Tag(tag, Box::new(item))),
+                    _ => Err("a tag must contain exactly one item".into()),
                 }
             }
             (number, _) => match (number.parse(), number.parse()) {
-                (Ok(integer), _) => Ok(Item::Integer(integer)),
-                (_, Ok(float)) => Ok(Item::Float(float)),
-                _ => Err(format!("{number:?} is no item")),
+                (Ok(integer), _) => Ok(CborItem::Integer(integer)),
+                (_, Ok(float)) => Ok(CborItem::Float(float)),
+                _ => Err(format!("invalid item {number:?}")),
             },
         }
     }
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notation_becomes_bytes() {
+    fn encodes_diagnostic_notation() {
         let encode = |text: &str| hex::encode(parse(text).unwrap().encode());
         assert_eq!(
             encode("{1: -7, / kid / 4: h'31 31', \"a\": [true, null]}"),

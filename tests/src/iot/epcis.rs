@@ -1,15 +1,16 @@
-//! GS1's examples of EPCIS 2.0 in JSON-LD: every event is read, and keeps what, when, where and why.
+//! Runs GS1's EPCIS 2.0 examples in JSON-LD. Each event must parse and preserve its what, when, where and why
+//! dimensions.
 use super::Verdict;
 use pervade_semantics::{
     epcis,
-    json::{self, Value as Normal},
+    json::{self, Value as NormalizedValue},
 };
 use serde_json::Value;
 
-/// Members of an event that hold identifiers.
+/// The fields of an event that contain identifiers.
 const IDENTIFIERS: [&str; 4] = ["epcList", "childEPCs", "inputEPCList", "outputEPCList"];
 
-/// The events of a file; none if it is no EPCIS document.
+/// Checks the events of a file. Returns `None` if the file is not an EPCIS document.
 pub(super) fn run(file: &std::path::Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     if !matches!(file.extension()?.to_str()?, "jsonld" | "json") {
         return None;
@@ -29,13 +30,13 @@ fn check(document: &Value, content: &[u8]) -> Result<(), Verdict> {
         (None, None) => vec![document],
     };
     if raw.len() != events.len() {
-        return Err(Verdict::Failed(format!("{} events, not {}", events.len(), raw.len())));
+        return Err(Verdict::Failed(format!("found {} events, expected {}", events.len(), raw.len())));
     }
-    raw.iter().zip(&events).try_for_each(|(raw, event)| same(raw, event))
+    raw.iter().zip(&events).try_for_each(|(raw, event)| compare_event(raw, event))
 }
 
-fn same(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
-    let failed = |what: &str| Err(Verdict::Failed(format!("another {what} in {}", json::write(event.value()))));
+fn compare_event(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
+    let failed = |what: &str| Err(Verdict::Failed(format!("mismatch of `{what}` in {}", json::write(event.value()))));
     let lists = IDENTIFIERS.iter().filter_map(|name| raw[name].as_array()).flatten();
     let identifiers = lists.chain(raw.get("parentID")).filter_map(Value::as_str);
     for identifier in identifiers {
@@ -43,12 +44,13 @@ fn same(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
             return failed("what");
         }
     }
-    let written = plain_time(raw["eventTime"].as_str().unwrap_or_default());
+    let written = parse_utc_time(raw["eventTime"].as_str().unwrap_or_default());
     if written.is_some_and(|written| written != event.time_ms()) {
         return failed("when");
     }
-    let at =
-        |group: &str, name: &str| event.value().get(group).and_then(|group| group.get(name)).and_then(Normal::as_text);
+    let at = |group: &str, name: &str| {
+        event.value().get(group).and_then(|group| group.get(name)).and_then(NormalizedValue::as_text)
+    };
     for name in ["readPoint", "bizLocation"] {
         if raw[name]["id"].as_str() != at("where", name) {
             return failed("where");
@@ -63,14 +65,14 @@ fn same(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
     }
     let reports = |element: &Value| element["sensorReport"].as_array().map_or(0, Vec::len);
     let expected: usize = raw["sensorElementList"].as_array().into_iter().flatten().map(reports).sum();
-    match event.value().get("sensors").and_then(Normal::as_array).map(<[Normal]>::len) {
+    match event.value().get("sensors").and_then(NormalizedValue::as_array).map(<[NormalizedValue]>::len) {
         Some(found) if found == expected => Ok(()),
         _ => failed("number of sensor reports"),
     }
 }
 
-/// Unix milliseconds of the plainest timestamps, in UTC and to the second: a second opinion on the product's own reader.
-fn plain_time(text: &str) -> Option<u64> {
+/// Parses a UTC timestamp with whole seconds into Unix milliseconds, independently of the parser under test.
+fn parse_utc_time(text: &str) -> Option<u64> {
     let (date, rest) = text.split_once('T')?;
     let time = rest.strip_suffix('Z').filter(|time| time.len() == 8)?;
     let mut parts = date.split('-').chain(time.split(':')).map(|part| part.parse::<u64>().ok());

@@ -1,28 +1,29 @@
-//! The IPFS gateway conformance fixtures: every block of an archive hashes to its identifier, every file in it is read,
-//! whole and by ranges, and a turned bit is noticed.
+//! Runs the IPFS gateway conformance fixtures. Every block must hash to its identifier, every file must be readable in
+//! full and by range, and a flipped bit must be detected.
 use super::Verdict;
-use pervade_evidence::{
-    CarReader, Codec, ContentId, EvidenceError, Node, NodeKind, Tally, limits::BLOCK_BYTES_MAX, read_file, verify_file,
+use pervade_attestation::{
+    AttestationError, CarReader, Codec, ContentId, CountingMeter, DagPbNode, UnixFsKind, limits::BLOCK_BYTES_MAX,
+    read_file, verify_file,
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::Path};
 
-const NAMES: &str = "IPNS record: names are not resolved";
-const LARGE: &str = "block of more than 32 KiB";
-const HASH: &str = "block with a hash function that is not supported";
-const PARTIAL: &str = "file whose blocks are not all in the archive";
+const IPNS: &str = "IPNS record";
+const LARGE: &str = "block larger than 32 KiB";
+const HASH: &str = "block with an unsupported hash function";
+const PARTIAL: &str = "file with blocks missing from the archive";
 
-type Store = BTreeMap<ContentId, Vec<u8>>;
+type BlockStore = BTreeMap<ContentId, Vec<u8>>;
 
 pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     match file.extension()?.to_str()? {
-        "ipns-record" => Some(vec![(String::new(), Err(Verdict::Skipped(NAMES)))]),
+        "ipns-record" => Some(vec![(String::new(), Err(Verdict::Skipped(IPNS)))]),
         "car" => Some(match read(content) {
-            Ok((store, others)) => {
+            Ok((store, unsupported)) => {
                 let mut results = vec![("blocks".to_owned(), Ok(()))];
-                results.extend(others.into_iter().map(|id| (id, Err(Verdict::Skipped(HASH)))));
+                results.extend(unsupported.into_iter().map(|id| (id, Err(Verdict::Skipped(HASH)))));
                 results.extend(store.keys().filter_map(|id| check(id, &store)));
-                results.extend(described(file, &store));
+                results.extend(check_links(file, &store));
                 results
             }
             Err(error) => vec![("blocks".to_owned(), Err(error.into()))],
@@ -31,28 +32,28 @@ pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(),
     }
 }
 
-/// Blocks, and identifiers of those that cannot be checked.
-fn read(archive: &[u8]) -> Result<(Store, Vec<String>), EvidenceError> {
-    let mut tally = Tally::default();
-    let mut reader = CarReader::new(archive, &mut tally)?;
-    let (mut store, mut others) = (Store::new(), Vec::new());
+/// Returns the verified blocks of an archive, and the identifiers of blocks with an unsupported hash function.
+fn read(archive: &[u8]) -> Result<(BlockStore, Vec<String>), AttestationError> {
+    let mut meter = CountingMeter::default();
+    let mut reader = CarReader::new(archive, &mut meter)?;
+    let (mut store, mut unsupported) = (BlockStore::new(), Vec::new());
     while let Some(block) = reader.next_block()? {
-        match block.check(&mut tally) {
+        match block.check(&mut meter) {
             Ok(id) => drop(store.insert(id, block.bytes.to_vec())),
-            Err(EvidenceError::UnsupportedHash { .. }) => others.push(hex::encode(block.id)),
+            Err(AttestationError::UnsupportedHash { .. }) => unsupported.push(hex::encode(block.id)),
             Err(error) => return Err(error),
         }
     }
-    Ok((store, others))
+    Ok((store, unsupported))
 }
 
-/// A block that is the root of a file, or of a part of one; none for others.
-fn check(id: &ContentId, store: &Store) -> Option<(String, Result<(), Verdict>)> {
+/// Checks a block that is the root of a file or of part of one. Returns `None` for other blocks.
+fn check(id: &ContentId, store: &BlockStore) -> Option<(String, Result<(), Verdict>)> {
     let block = store.get(id)?;
     let is_file = match id.codec() {
         Codec::Raw => true,
-        Codec::DagPb => match Node::parse(block, &mut Tally::default()) {
-            Ok(node) => matches!(node.kind, NodeKind::File | NodeKind::Raw),
+        Codec::DagPb => match DagPbNode::parse(block, &mut CountingMeter::default()) {
+            Ok(node) => matches!(node.kind, UnixFsKind::File | UnixFsKind::Raw),
             Err(error) => return Some((id.to_string(), Err(error.into()))),
         },
         Codec::Other(_) => false,
@@ -60,11 +61,11 @@ fn check(id: &ContentId, store: &Store) -> Option<(String, Result<(), Verdict>)>
     is_file.then(|| (id.to_string(), check_file(id, store)))
 }
 
-fn check_file(id: &ContentId, store: &Store) -> Result<(), Verdict> {
-    let (whole, blocks) = match path(id, 0, 0, store) {
-        Err(EvidenceError::Limit { max: BLOCK_BYTES_MAX, .. }) => return Err(Verdict::Skipped(LARGE)),
-        Err(EvidenceError::UnsupportedHash { .. }) => return Err(Verdict::Skipped(HASH)),
-        Err(EvidenceError::BlockMissing) => return Err(Verdict::Skipped(PARTIAL)),
+fn check_file(id: &ContentId, store: &BlockStore) -> Result<(), Verdict> {
+    let (whole, blocks) = match read_with_blocks(id, 0, 0, store) {
+        Err(AttestationError::Limit { max: BLOCK_BYTES_MAX, .. }) => return Err(Verdict::Skipped(LARGE)),
+        Err(AttestationError::UnsupportedHash { .. }) => return Err(Verdict::Skipped(HASH)),
+        Err(AttestationError::BlockMissing) => return Err(Verdict::Skipped(PARTIAL)),
         read => read?,
     };
     let size = whole.len();
@@ -75,9 +76,9 @@ fn check_file(id: &ContentId, store: &Store) -> Result<(), Verdict> {
             continue;
         }
         let (offset, length) = (from as u64, (to - from) as u64);
-        let (read, blocks) = path(id, offset, length, store)?;
+        let (read, blocks) = read_with_blocks(id, offset, length, store)?;
         let blocks: Vec<_> = blocks.iter().map(Vec::as_slice).collect();
-        let verified = verify_file(id, offset, length, &blocks, &mut Tally::default())?;
+        let verified = verify_file(id, offset, length, &blocks, &mut CountingMeter::default())?;
         if read != whole[from..to] || verified != read {
             return Err(Verdict::Failed(format!("bytes {from} to {to} differ from those of the whole file")));
         }
@@ -88,31 +89,36 @@ fn check_file(id: &ContentId, store: &Store) -> Result<(), Verdict> {
             let Some(byte) = flipped[index].get_mut(bit / 8) else { continue };
             *byte ^= 1 << (bit % 8);
             let flipped: Vec<_> = flipped.iter().map(Vec::as_slice).collect();
-            if verify_file(id, 0, 0, &flipped, &mut Tally::default()).is_ok() {
-                return Err(Verdict::Failed(format!("a turned bit {bit} of block {index} was not noticed")));
+            if verify_file(id, 0, 0, &flipped, &mut CountingMeter::default()).is_ok() {
+                return Err(Verdict::Failed(format!("flipping bit {bit} of block {index} was not detected")));
             }
         }
     }
     Ok(())
 }
 
-/// Bytes of a file, and the blocks on the way to them.
-fn path(id: &ContentId, offset: u64, length: u64, store: &Store) -> Result<(Vec<u8>, Vec<Vec<u8>>), EvidenceError> {
+/// Reads a range of a file and returns it with the blocks that prove it.
+fn read_with_blocks(
+    id: &ContentId,
+    offset: u64,
+    length: u64,
+    store: &BlockStore,
+) -> Result<(Vec<u8>, Vec<Vec<u8>>), AttestationError> {
     let mut blocks = Vec::new();
     let mut source = |id: &ContentId| {
         let block = store.get(id)?;
         blocks.push(block.clone());
         Some(block.as_slice())
     };
-    let read = read_file(id, offset, length, &mut source, &mut Tally::default())?;
+    let read = read_file(id, offset, length, &mut source, &mut CountingMeter::default())?;
     Ok((read, blocks))
 }
 
-/// A node that stands beside its archive in DAG-JSON: the same links must be read.
-fn described(file: &Path, store: &Store) -> Option<(String, Result<(), Verdict>)> {
+/// Checks that the archive has a node with the links in the accompanying DAG-JSON file, if there is one.
+fn check_links(file: &Path, store: &BlockStore) -> Option<(String, Result<(), Verdict>)> {
     let text = fs::read(file.with_extension("json")).ok()?;
-    let described: Value = serde_json::from_slice(&text).ok()?;
-    let expected: Vec<_> = described["Links"]
+    let document: Value = serde_json::from_slice(&text).ok()?;
+    let expected: Vec<_> = document["Links"]
         .as_array()?
         .iter()
         .map(|link| {
@@ -121,14 +127,14 @@ fn described(file: &Path, store: &Store) -> Option<(String, Result<(), Verdict>)
         })
         .collect();
     let links = |id: &ContentId| {
-        let node = Node::parse(store.get(id)?, &mut Tally::default()).ok()?;
-        let link = |link: &pervade_evidence::Link<'_>| {
+        let node = DagPbNode::parse(store.get(id)?, &mut CountingMeter::default()).ok()?;
+        let link = |link: &pervade_attestation::DagPbLink<'_>| {
             let name = String::from_utf8_lossy(link.name).into_owned();
             Some((link.content_id().ok()?.to_string(), name, link.tree_bytes))
         };
         node.links.iter().map(link).collect::<Option<Vec<_>>>()
     };
     let found = store.keys().filter(|id| id.codec() == Codec::DagPb).any(|id| links(id).as_ref() == Some(&expected));
-    let result = if found { Ok(()) } else { Err(Verdict::Failed("no node has the links that are described".into())) };
+    let result = if found { Ok(()) } else { Err(Verdict::Failed("no node has the expected links".into())) };
     Some(("description".to_owned(), result))
 }

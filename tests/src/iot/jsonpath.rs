@@ -1,17 +1,17 @@
-//! The JSONPath compliance test suite.
+//! Runs the JSONPath compliance test suite.
 //!
-//! An invalid selector must be refused. A valid one must be read; if it is singular, it is run too, else it must be told
-//! apart from singular ones, since nothing else is ever executed.
+//! Invalid selectors must be rejected and valid ones must parse. Pervade evaluates only singular queries, so the
+//! results of those are compared, and all other queries must be recognized as non-singular.
 use super::Verdict;
 use pervade_semantics::{
     json::{self, Value},
     jsonpath::{Path, Query},
 };
 
-/// Nesting of the suite's own file.
+/// The maximum nesting depth of the suite's documents.
 const DEPTH_MAX: usize = 64;
 
-/// The cases of a file; none if it holds something else.
+/// Runs the cases of a file. Returns `None` if the file is not part of the suite.
 pub(super) fn run(file: &std::path::Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     if file.extension()? != "json" {
         return None;
@@ -20,10 +20,10 @@ pub(super) fn run(file: &std::path::Path, content: &[u8]) -> Option<Vec<(String,
     let tests = document.get("tests").unwrap_or(&document).as_array()?;
     tests.first()?.get("selector")?;
     let name = |test: &serde_json::Value| test["name"].as_str().unwrap_or_default().to_owned();
-    Some(tests.iter().map(|test| (name(test), outcome(test))).collect())
+    Some(tests.iter().map(|test| (name(test), run_case(test))).collect())
 }
 
-fn outcome(test: &serde_json::Value) -> Result<(), Verdict> {
+fn run_case(test: &serde_json::Value) -> Result<(), Verdict> {
     let selector = test["selector"].as_str().ok_or_else(|| Verdict::Failed("no selector".into()))?;
     let query = Query::parse(selector);
     if test["invalid_selector"] == true {
@@ -33,7 +33,7 @@ fn outcome(test: &serde_json::Value) -> Result<(), Verdict> {
     let Some(path) = query.singular() else {
         return match Path::parse(selector) {
             Err(_) => Ok(()),
-            Ok(_) => Err(Verdict::Failed("taken for a singular query".into())),
+            Ok(_) => Err(Verdict::Failed("accepted as a singular query".into())),
         };
     };
     let read = |value: &serde_json::Value| json::parse(value.to_string().as_bytes(), DEPTH_MAX);

@@ -1,10 +1,10 @@
-//! [`Report`]: counts by suite, and failures as they happen.
+//! Counts test results per suite and prints failures as they occur.
 use super::{Suite, Verdict};
 use std::{collections::BTreeMap, fmt};
 
-/// Totals of a run.
+/// The totals of a test run.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct IotReport {
     suites: BTreeMap<String, Counts>,
     skipped: BTreeMap<(String, &'static str), Vec<String>>,
 }
@@ -16,50 +16,50 @@ struct Counts {
     skipped: usize,
 }
 
-impl Report {
-    /// Tests that passed.
+impl IotReport {
+    /// Returns the number of tests that passed.
     pub fn passed(&self) -> usize {
         self.suites.values().map(|counts| counts.passed).sum()
     }
 
-    /// Tests that failed.
+    /// Returns the number of tests that failed.
     pub fn failed(&self) -> usize {
         self.suites.values().map(|counts| counts.failed).sum()
     }
 
-    /// Tests that were skipped.
+    /// Returns the number of tests that were skipped.
     pub fn skipped(&self) -> usize {
         self.suites.values().map(|counts| counts.skipped).sum()
     }
 
-    /// Counts a result and prints it if it is worth it.
+    /// Records a result. Failures are always printed, and passes only if `verbose` is set.
     pub(super) fn record(&mut self, suite: Suite, file: &str, name: &str, result: Result<(), Verdict>, verbose: bool) {
         let suite = format!("{suite:?}").to_lowercase();
         let counts = self.suites.entry(suite.clone()).or_default();
-        let place = if name.is_empty() { file.to_owned() } else { format!("{file} {name}") };
+        let label = if name.is_empty() { file.to_owned() } else { format!("{file} {name}") };
         match result {
             Ok(()) => {
                 counts.passed += 1;
                 if verbose {
-                    println!("ok      {place}");
+                    println!("ok      {label}");
                 }
             }
             Err(Verdict::Failed(cause)) => {
                 counts.failed += 1;
-                println!("FAILED  {place}\n        {cause}");
+                println!("FAILED  {label}\n        {cause}");
             }
             Err(Verdict::Skipped(category)) => {
                 counts.skipped += 1;
-                self.skipped.entry((suite, category)).or_default().push(place);
+                self.skipped.entry((suite, category)).or_default().push(label);
             }
         }
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for IotReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for ((suite, category), places) in &self.skipped {
-            writeln!(f, "skipped, {suite}, {category}: {}", places.len())?;
+        for ((suite, category), labels) in &self.skipped {
+            writeln!(f, "skipped, {suite}, {category}: {}", labels.len())?;
         }
         for (suite, Counts { passed, failed, skipped }) in &self.suites {
             writeln!(f, "{suite}: {passed} passed, {failed} failed, {skipped} skipped")?;

@@ -1,4 +1,4 @@
-//! UCUM's functional tests: validation, conversion, multiplication, division.
+//! Runs UCUM's functional tests of validation, conversion, multiplication and division.
 use super::Verdict;
 use pervade_semantics::{
     Error,
@@ -7,7 +7,7 @@ use pervade_semantics::{
 };
 use roxmltree::{Document, Node};
 
-/// The cases of a file; none if it holds something else.
+/// Runs the cases of a file. Returns `None` if the file is not part of the suite.
 pub(super) fn run(file: &std::path::Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     if file.extension()? != "xml" {
         return None;
@@ -18,7 +18,7 @@ pub(super) fn run(file: &std::path::Path, content: &[u8]) -> Option<Vec<(String,
         return None;
     }
     let cases = document.descendants().filter(|node| node.has_tag_name("case"));
-    Some(cases.map(|case| (name(case), outcome(case))).collect())
+    Some(cases.map(|case| (name(case), run_case(case))).collect())
 }
 
 fn name(case: Node<'_, '_>) -> String {
@@ -26,7 +26,7 @@ fn name(case: Node<'_, '_>) -> String {
     format!("{group} {}", case.attribute("id").unwrap_or_default())
 }
 
-fn outcome(case: Node<'_, '_>) -> Result<(), Verdict> {
+fn run_case(case: Node<'_, '_>) -> Result<(), Verdict> {
     match case.parent_element().map_or("", |group| group.tag_name().name()) {
         "validation" => validation(case),
         "conversion" => {
@@ -45,8 +45,8 @@ fn outcome(case: Node<'_, '_>) -> Result<(), Verdict> {
             let found = exact(Conversion::new(&unit_found, &unit(case, "uRes")?))?.apply(&value)?;
             compare(&found, attribute(case, "vRes")?)
         }
-        "displayNameGeneration" => Err(Verdict::Skipped("names of units for people")),
-        group => Err(Verdict::Failed(format!("an unknown kind of case: {group}"))),
+        "displayNameGeneration" => Err(Verdict::Skipped("display names of units")),
+        group => Err(Verdict::Failed(format!("unknown kind of case: {group}"))),
     }
 }
 
@@ -67,25 +67,25 @@ fn number(case: Node<'_, '_>, name: &str) -> Result<Rational, Verdict> {
     Ok(Decimal::parse(attribute(case, name)?)?.to_rational())
 }
 
-/// Units that have no exact values are refused by name; that is what the product promises.
+/// Skips conversions that cannot be evaluated exactly, which Pervade rejects by design.
 fn exact(conversion: Result<Conversion, Error>) -> Result<Conversion, Verdict> {
     match conversion {
-        Err(Error::InvalidUnit { reason, .. }) if reason.contains("no exact values") => {
+        Err(Error::InvalidUnit { reason, .. }) if reason.contains("cannot be evaluated exactly") => {
             Err(Verdict::Skipped("logarithmic and other units without exact values"))
         }
         other => Ok(other?),
     }
 }
 
-/// Equal to half a unit of the expected value's last digit.
+/// Checks that `found` is within half a unit of the last digit of `expected`.
 fn compare(found: &Rational, expected: &str) -> Result<(), Verdict> {
     let (mantissa, power) = expected.split_once(['e', 'E']).unwrap_or((expected, "0"));
     let decimals = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    let power: i32 = power.parse().map_err(|_| Verdict::Failed("an exponent that is no number".into()))?;
+    let power: i32 = power.parse().map_err(|_| Verdict::Failed("invalid exponent".into()))?;
     let digit = Decimal::new(5, power.saturating_sub(decimals as i32).saturating_sub(1))?.to_rational();
     let gap = found.subtract(&Decimal::parse(expected)?.to_rational())?;
     if gap <= digit && gap.negated() <= digit {
         return Ok(());
     }
-    Err(Verdict::Failed(format!("{}/{} is not {expected}", found.numerator(), found.denominator())))
+    Err(Verdict::Failed(format!("found {}/{}, expected {expected}", found.numerator(), found.denominator())))
 }

@@ -1,11 +1,11 @@
-//! The Eclipse Thingweb playground's Thing Descriptions: valid ones are accepted, invalid ones refused.
+//! Runs the Eclipse Thingweb playground's Thing Descriptions. Valid ones must be accepted and invalid ones rejected.
 use super::Verdict;
 use pervade_chainspec::params::DESCRIPTION_BYTES_MAX;
 use pervade_precompiles::things::check_description;
 use serde_json::Value;
 use std::path::Path;
 
-const TOO_LONG: &str = "longer than a description may be";
+const TOO_LONG: &str = "description above the size limit";
 
 pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     file.extension().filter(|extension| *extension == "json")?;
@@ -14,8 +14,8 @@ pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(),
         "invalid" => false,
         _ => return None,
     };
-    // Thing Models describe no thing.
-    if !file.ancestors().any(|folder| folder.ends_with("tds")) {
+    // Skip Thing Models, which are stored outside the `tds` directory.
+    if !file.ancestors().any(|directory| directory.ends_with("tds")) {
         return None;
     }
     Some(vec![(String::new(), check(valid, content))])
@@ -29,7 +29,7 @@ fn check(valid: bool, content: &[u8]) -> Result<(), Verdict> {
     let id = document["id"].as_str().unwrap_or("urn:none");
     match (valid, check_description(id, content)) {
         (true, Ok(())) | (false, Err(_)) => Ok(()),
-        (true, Err(reason)) => Err(Verdict::Failed(format!("refused: {reason}"))),
-        (false, Ok(())) => Err(Verdict::Failed("accepted".to_owned())),
+        (true, Err(reason)) => Err(Verdict::Failed(format!("rejected a valid description: {reason}"))),
+        (false, Ok(())) => Err(Verdict::Failed("accepted an invalid description".to_owned())),
     }
 }

@@ -1,22 +1,22 @@
-//! Project Wycheproof: ECDSA over secp256k1 and P-256 with SHA-256, EdDSA over edwards25519.
+//! Runs Project Wycheproof's vectors for ECDSA with SHA-256 over secp256k1 and P-256, and for Ed25519.
 use super::{Verdict, expect};
-use pervade_evidence::{EvidenceError, KeyType, PublicKey, Tally};
+use pervade_attestation::{AttestationError, CountingMeter, KeyType, PublicKey};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
-const OTHER: &str = "algorithm, curve or hash function that is not supported";
+const UNSUPPORTED: &str = "unsupported algorithm, curve or hash function";
 
 pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(), Verdict>)>> {
     file.extension().filter(|extension| *extension == "json")?;
     let suite: Value = serde_json::from_slice(content).ok()?;
     let mut results = Vec::new();
     for group in suite["testGroups"].as_array()? {
-        let form = Form::of(group);
+        let scheme = SignatureScheme::detect(group);
         for test in group["tests"].as_array()? {
-            let result = match form {
-                Some(form) => check(form, group, test),
-                None => Err(Verdict::Skipped(OTHER)),
+            let result = match scheme {
+                Some(scheme) => check(scheme, group, test),
+                None => Err(Verdict::Skipped(UNSUPPORTED)),
             };
             results.push((test["tcId"].to_string(), result));
         }
@@ -24,20 +24,20 @@ pub(super) fn run(file: &Path, content: &[u8]) -> Option<Vec<(String, Result<(),
     Some(results)
 }
 
-/// How a group's signatures are written and checked.
+/// The signature scheme and encoding of a test group.
 #[derive(Clone, Copy, PartialEq)]
-enum Form {
-    /// ECDSA, DER.
+enum SignatureScheme {
+    /// ECDSA in DER encoding.
     Der(KeyType),
-    /// ECDSA, both halves one after the other.
-    Halves(KeyType),
-    /// ECDSA, DER, lower half only.
+    /// ECDSA in IEEE P1363 encoding, which is `r` followed by `s`.
+    P1363(KeyType),
+    /// ECDSA in DER encoding with a low `s` value.
     Bitcoin,
     EdDsa,
 }
 
-impl Form {
-    fn of(group: &Value) -> Option<Self> {
+impl SignatureScheme {
+    fn detect(group: &Value) -> Option<Self> {
         let curve = match key_of(group)["curve"].as_str()? {
             "edwards25519" => return (group["type"] == "EddsaVerify").then_some(Self::EdDsa),
             "secp256k1" | "P-256K" => KeyType::Secp256k1,
@@ -47,42 +47,42 @@ impl Form {
         match group["type"].as_str()? {
             _ if group["sha"] != "SHA-256" => None,
             "EcdsaVerify" => Some(Self::Der(curve)),
-            "EcdsaP1363Verify" => Some(Self::Halves(curve)),
+            "EcdsaP1363Verify" => Some(Self::P1363(curve)),
             "EcdsaBitcoinVerify" if curve == KeyType::Secp256k1 => Some(Self::Bitcoin),
             _ => None,
         }
     }
 
-    fn verify(self, group: &Value, message: &[u8], signature: &[u8]) -> Result<(), EvidenceError> {
+    fn verify(self, group: &Value, message: &[u8], signature: &[u8]) -> Result<(), AttestationError> {
         let key_type = match self {
-            Self::Der(key_type) | Self::Halves(key_type) => key_type,
+            Self::Der(key_type) | Self::P1363(key_type) => key_type,
             Self::Bitcoin => KeyType::Secp256k1,
             Self::EdDsa => KeyType::Ed25519,
         };
         let field = if self == Self::EdDsa { "pk" } else { "uncompressed" };
         let key = PublicKey::from_raw(key_type, &hex_of(&key_of(group)[field]))?;
         let halves = match self {
-            Self::Der(_) | Self::Bitcoin => der_halves(signature).ok_or(EvidenceError::Signature)?.to_vec(),
-            Self::Halves(_) | Self::EdDsa => signature.to_vec(),
+            Self::Der(_) | Self::Bitcoin => decode_der(signature).ok_or(AttestationError::Signature)?.to_vec(),
+            Self::P1363(_) | Self::EdDsa => signature.to_vec(),
         };
         match self {
-            Self::Bitcoin => key.verify_digest(&Sha256::digest(message).into(), &halves, &mut Tally::default()),
-            _ => key.verify_message(message, &halves, &mut Tally::default()),
+            Self::Bitcoin => key.verify_digest(&Sha256::digest(message).into(), &halves, &mut CountingMeter::default()),
+            _ => key.verify_message(message, &halves, &mut CountingMeter::default()),
         }
     }
 }
 
-fn check(form: Form, group: &Value, test: &Value) -> Result<(), Verdict> {
-    let result = form.verify(group, &hex_of(&test["msg"]), &hex_of(&test["sig"]));
+fn check(scheme: SignatureScheme, group: &Value, test: &Value) -> Result<(), Verdict> {
+    let result = scheme.verify(group, &hex_of(&test["msg"]), &hex_of(&test["sig"]));
     match test["result"].as_str() {
-        // Either is right.
+        // The suite allows either outcome.
         Some("acceptable") => Ok(()),
         Some(expected) => expect(expected == "valid", result),
         None => Err(Verdict::Failed("the test has no result".into())),
     }
 }
 
-/// A group's key, which had another name in the first version of the format.
+/// Returns a group's public key. The first version of the format used the field name `key`.
 fn key_of(group: &Value) -> &Value {
     group.get("publicKey").unwrap_or(&group["key"])
 }
@@ -91,8 +91,9 @@ fn hex_of(value: &Value) -> Vec<u8> {
     hex::decode(value.as_str().unwrap_or_default()).unwrap_or_default()
 }
 
-/// Both halves of a signature in DER, strictly (X.690): shortest lengths, shortest positive integers, nothing after.
-fn der_halves(bytes: &[u8]) -> Option<[u8; 64]> {
+/// Decodes a DER signature into `r` and `s`. It requires minimal lengths, minimal positive integers and no trailing
+/// bytes (X.690).
+fn decode_der(bytes: &[u8]) -> Option<[u8; 64]> {
     let (body, []) = element(0x30, bytes)? else { return None };
     let (r, rest) = element(0x02, body)?;
     let (s, []) = element(0x02, rest)? else { return None };

@@ -1,4 +1,4 @@
-//! One validator's chain with its canonical index, driven by hand.
+//! An in-process chain with one validator and an observation index. Tests produce its blocks explicitly.
 use super::abi::ISemantics;
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_primitives::{Address, B256, Bytes, Log, TxKind, U256, hex, keccak256};
@@ -12,101 +12,101 @@ use pervade_chainspec::{
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource, canonical::value_json};
 use pervade_node::{ledger::Ledger, observer::Observer};
 use pervade_storage::{
-    HistoryMode, ObservationFilter, ObservationRecord, Origin, Receipt, Storage, StorageOptions, Transaction,
+    HistoryMode, ObservationFilter, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageOptions, Transaction,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 use tempfile::TempDir;
 
-/// Chain id.
+/// The chain ID.
 pub(super) const CHAIN_ID: u64 = 77;
-/// Gas of a transaction: the most that one may have.
+/// The gas limit of every transaction, which is close to the protocol's maximum.
 const GAS: u64 = 16_000_000;
-/// Wei that each party begins with.
-const WEALTH: u128 = 1_000_000_000_000_000_000_000;
-/// Unix seconds of the genesis.
+/// The initial balance of each party, in wei.
+const INITIAL_BALANCE: u128 = 1_000_000_000_000_000_000_000;
+/// The genesis timestamp, in Unix seconds.
 const START: u64 = 1_700_000_000;
-/// The validator.
+/// The validator's account.
 const PROPOSER: Address = Address::repeat_byte(0x77);
 
-/// A chain, its storage in a temporary folder, and its observer.
-pub struct Chain {
-    /// Blocks and state.
+/// A chain with storage in a temporary directory, and the observer that indexes it.
+pub struct InProcessChain {
+    /// The blocks and the state.
     pub ledger: Ledger,
-    /// What reads them.
+    /// The observer that builds the observation index.
     pub observer: Observer,
-    folder: TempDir,
+    dir: TempDir,
     history: HistoryMode,
 }
 
-/// What the index has, in a form that tests compare.
+/// An observation from the index, in a form that is easy to compare.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Said {
-    /// Number of the block.
+pub struct HistoryEntry {
+    /// The block number.
     pub block: u64,
-    /// How it came about.
-    pub origin: Origin,
-    /// Thing, or account as a word.
+    /// The mechanism that produced the observation.
+    pub origin: ObservationOrigin,
+    /// The thing ID, or the account padded to 32 bytes.
     pub source: B256,
-    /// Keccak-256 of the property's IRI.
+    /// The Keccak-256 hash of the property's IRI.
     pub property: B256,
-    /// The value for people.
+    /// The value as JSON.
     pub value: String,
-    /// UCUM.
+    /// The UCUM unit.
     pub unit: String,
 }
 
-impl Chain {
-    /// A new chain on which these parties have funds.
+impl InProcessChain {
+    /// Creates a chain on which the given parties are funded.
     ///
     /// # Panics
-    /// The folder cannot be made.
+    /// Panics if the data directory cannot be created.
     pub fn new(parties: &[&PrivateKeySigner], history: HistoryMode) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let spec = Arc::new(spec(parties));
-        Self::open(spec, folder, history)
+        Self::open(spec, dir, history)
     }
 
-    fn open(spec: Arc<ChainSpec>, folder: TempDir, history: HistoryMode) -> Self {
+    fn open(spec: Arc<ChainSpec>, dir: TempDir, history: HistoryMode) -> Self {
         let options = StorageOptions { history, ..StorageOptions::default() };
-        let storage = Storage::open(folder.path(), &spec, options).expect("the folder opens");
-        let ledger = Ledger::open(spec.clone(), storage.clone()).expect("the chain is whole");
+        let storage = Storage::open(dir.path(), &spec, options).expect("the storage opens");
+        let ledger = Ledger::open(spec.clone(), storage.clone()).expect("the ledger opens");
         let mut observer = Observer::new(spec, storage);
         observer.prepare().expect("the index can be written");
-        Self { ledger, observer, folder, history }
+        Self { ledger, observer, dir, history }
     }
 
-    /// Closes and opens the folder.
+    /// Closes and reopens the storage, as a restart would.
     pub fn reopen(self) -> Self {
-        let Self { ledger, observer, folder, history } = self;
+        let Self { ledger, observer, dir, history } = self;
         let spec = ledger.spec().clone();
         drop((ledger, observer));
-        Self::open(spec, folder, history)
+        Self::open(spec, dir, history)
     }
 
-    /// The data directory.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    /// Returns the data directory.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
-    /// Blocks, state and index.
+    /// Returns the storage.
     pub fn storage(&self) -> &Storage {
         self.ledger.storage()
     }
 
-    /// Unix seconds of the head.
+    /// Returns the timestamp of the latest block, in Unix seconds.
     pub fn now_s(&self) -> u64 {
         self.ledger.head().header().timestamp
     }
 
-    /// Unix milliseconds of the head.
+    /// Returns the timestamp of the latest block, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.now_s() * 1_000
     }
 
-    /// A signed transaction of a party; `ahead` are its transactions before this one in the same block.
+    /// Signs a transaction. `ahead` is the number of earlier transactions from the same sender in the same block.
     ///
     /// # Panics
-    /// The state cannot be read.
+    /// Panics if the state cannot be read.
     pub fn sign(&self, from: &PrivateKeySigner, ahead: u64, to: TxKind, wei: U256, input: Vec<u8>) -> Transaction {
         let unsigned = TxEip1559 {
             chain_id: CHAIN_ID,
@@ -123,84 +123,85 @@ impl Chain {
         unsigned.into_signed(signature).into()
     }
 
-    /// Transactions that an account has sent.
+    /// Returns the nonce of an account.
     ///
     /// # Panics
-    /// The state cannot be read.
+    /// Panics if the state cannot be read.
     pub fn nonce(&self, account: Address) -> u64 {
         use pervade_storage::StateReader;
-        let account = self.storage().latest_view().account(&account).expect("the state is there");
+        let account = self.storage().latest_view().account(&account).expect("the state is readable");
         account.map_or(0, |account| account.nonce)
     }
 
-    /// Makes a block of these transactions, a second after the last, and lets the observer read it. Answers its receipts, those
-    /// of its tail included.
+    /// Produces and indexes a block with the given transactions, one second after the previous block. Returns its
+    /// receipts, including those of system transactions.
     ///
     /// # Panics
-    /// A transaction is not taken, or a write fails.
+    /// Panics if a transaction is rejected or a write fails.
     pub fn produce(&mut self, transactions: Vec<(Transaction, Address)>) -> Vec<Receipt> {
         let receipts = self.produce_unobserved(transactions);
         while self.observer.advance().expect("blocks are readable").is_some() {}
         receipts
     }
 
-    /// As [`Self::produce`], but the observer does not see it yet.
+    /// Like [`Self::produce`], but does not index the block.
     ///
     /// # Panics
-    /// As [`Self::produce`].
+    /// Panics if a transaction is rejected or a write fails.
     pub fn produce_unobserved(&mut self, transactions: Vec<(Transaction, Address)>) -> Vec<Receipt> {
         let count = transactions.len();
         let attributes =
             ProposalAttributes { timestamp: self.now_s() + 1, proposer: PROPOSER, time_max: Duration::from_secs(60) };
-        let proposal = self.ledger.propose(&attributes, &mut Queue(transactions.into())).expect("a proposal");
-        assert!(proposal.refused.is_empty(), "{:?}", proposal.refused);
+        let proposal =
+            self.ledger.propose(&attributes, &mut TransactionQueue(transactions.into())).expect("a proposal");
+        assert!(proposal.rejected.is_empty(), "{:?}", proposal.rejected);
         let receipts = proposal.executed.receipts.to_vec();
-        assert!(receipts.len() >= count, "{} of {count} transactions are taken", receipts.len());
+        assert!(receipts.len() >= count, "only {} of {count} transactions were included", receipts.len());
         self.ledger.commit(proposal.executed).expect("the block is written");
         receipts
     }
 
-    /// Sends one transaction in a block of its own; it may fail.
+    /// Sends a transaction in its own block and returns the block's receipts. The transaction may revert.
     pub fn try_send(&mut self, from: &PrivateKeySigner, to: TxKind, wei: U256, input: Vec<u8>) -> Vec<Receipt> {
         let transaction = self.sign(from, 0, to, wei, input);
         self.produce(vec![(transaction, from.address())])
     }
 
-    /// Sends one call in a block of its own. Answers all receipts of the block, its own first.
+    /// Sends a call in its own block and returns the block's receipts, starting with that of the call.
     ///
     /// # Panics
-    /// It fails.
+    /// Panics if the transaction reverts.
     pub fn send(&mut self, from: &PrivateKeySigner, to: Address, call: &impl SolCall) -> Vec<Receipt> {
         let receipts = self.try_send(from, TxKind::Call(to), U256::ZERO, call.abi_encode());
-        assert!(receipts[0].success(), "the transaction fails");
+        assert!(receipts[0].success(), "the transaction reverted");
         receipts
     }
 
-    /// Creates a contract with this code; answers its address.
+    /// Deploys a contract with the given runtime code and returns its address.
     ///
     /// # Panics
-    /// It fails.
+    /// Panics if the deployment fails.
     pub fn create(&mut self, from: &PrivateKeySigner, code: &[u8]) -> Address {
         let address = from.address().create(self.nonce(from.address()));
         let receipts = self.try_send(from, TxKind::Create, U256::ZERO, super::deploy(code));
-        assert!(receipts[0].success(), "the contract is not created");
+        assert!(receipts[0].success(), "the deployment failed");
         address
     }
 
-    /// Defines a model from its JSON document (`contracts/models`).
+    /// Defines a model from a JSON document in the format of `contracts/models`, and returns its ID.
     ///
     /// # Panics
-    /// It is refused.
+    /// Panics if the model is invalid.
     pub fn define_model(&mut self, from: &PrivateKeySigner, document: &str) -> B256 {
         let call = model_call(document);
         self.send(from, SEMANTICS_ADDRESS, &call);
         definition_id(&call)
     }
 
-    /// Defines a mapping.
+    /// Defines a mapping and returns its ID.
     ///
     /// # Panics
-    /// It is refused.
+    /// Panics if the transaction reverts.
     pub fn define_mapping(
         &mut self,
         from: &PrivateKeySigner,
@@ -213,25 +214,25 @@ impl Chain {
         definition_id(&call)
     }
 
-    /// What the index has of a subject, in order, page by page.
+    /// Returns the asset history of a subject, oldest first. Small pages are used to exercise pagination.
     ///
     /// # Panics
-    /// The index cannot be read.
-    pub fn trace(&self, subject: B256) -> Vec<Said> {
+    /// Panics if the index cannot be read.
+    pub fn asset_history(&self, subject: B256) -> Vec<HistoryEntry> {
         let mut filter = ObservationFilter { subjects: vec![subject], last: u64::MAX, ..ObservationFilter::default() };
-        let mut said = Vec::new();
+        let mut history = Vec::new();
         loop {
             let page = self.storage().observations(&filter, 3).expect("the index is readable");
-            said.extend(page.found.iter().map(|(position, record)| Said::new(position.block, record)));
+            history.extend(page.found.iter().map(|(position, record)| HistoryEntry::new(position.block, record)));
             match page.next {
                 Some(next) => filter.from = next,
-                None => return said,
+                None => return history,
             }
         }
     }
 }
 
-impl Said {
+impl HistoryEntry {
     fn new(block: u64, record: &ObservationRecord) -> Self {
         Self {
             block,
@@ -244,10 +245,10 @@ impl Said {
     }
 }
 
-/// The call that defines a model by its JSON document.
+/// Returns the call that defines the model in a JSON document.
 ///
 /// # Panics
-/// It is no model.
+/// Panics if the document is not a valid model.
 pub fn model_call(document: &str) -> ISemantics::defineModelCall {
     let model = pervade_semantics::Model::parse(document.as_bytes()).expect("a model");
     let properties = model.properties().iter().map(|property| ISemantics::Property {
@@ -262,41 +263,41 @@ pub fn model_call(document: &str) -> ISemantics::defineModelCall {
     ISemantics::defineModelCall { iri: model.iri().to_owned(), properties: properties.collect() }
 }
 
-/// Id of the model or mapping that a call defines: the hash of its arguments.
+/// Returns the ID of the model or mapping that a call defines, which is the hash of its arguments.
 pub fn definition_id(call: &impl SolCall) -> B256 {
     keccak256(&call.abi_encode()[4..])
 }
 
-/// Events of one kind among the logs of receipts.
+/// Decodes all precompile events of type `E` in the receipts.
 pub fn events<E: SolEvent>(receipts: &[Receipt]) -> Vec<E> {
     let logs = receipts.iter().flat_map(|receipt| &receipt.logs);
-    logs.filter(|log| is::<E>(log)).filter_map(|log| E::decode_log_data(&log.data).ok()).collect()
+    logs.filter(|log| is_event::<E>(log)).filter_map(|log| E::decode_log_data(&log.data).ok()).collect()
 }
 
-fn is<E: SolEvent>(log: &Log) -> bool {
+fn is_event<E: SolEvent>(log: &Log) -> bool {
     [SEMANTICS_ADDRESS, THINGS_ADDRESS].contains(&log.address) && log.topics().first() == Some(&E::SIGNATURE_HASH)
 }
 
 fn spec(parties: &[&PrivateKeySigner]) -> ChainSpec {
-    // The curve's generator: the public key of the private key 1.
+    // The generator of secp256k1, which is the public key of the private key 1.
     let public_key: Bytes = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798").into();
     let validator = ValidatorConfig { account: PROPOSER, public_key, power: 1 };
     let mut params = NetworkParams::new(CHAIN_ID, vec![validator]);
     params.timestamp = START;
-    params.funded = parties.iter().map(|party| (party.address(), U256::from(WEALTH))).collect();
+    params.funded = parties.iter().map(|party| (party.address(), U256::from(INITIAL_BALANCE))).collect();
     params.precompiles.things = Activation::Block(0);
     params.precompiles.semantics = Activation::Block(0);
     ChainSpec::from_genesis(ChainSpec::new_network(params), None).expect("a valid network")
 }
 
-struct Queue(VecDeque<(Transaction, Address)>);
+struct TransactionQueue(VecDeque<(Transaction, Address)>);
 
-impl TransactionSource for Queue {
+impl TransactionSource for TransactionQueue {
     fn next(&mut self) -> Option<ProposalTransaction> {
         let (transaction, sender) = self.0.pop_front()?;
         let hash = *transaction.tx_hash();
         Some(ProposalTransaction { transaction: Arc::new(transaction), hash, sender })
     }
 
-    fn refuse(&mut self) {}
+    fn skip_sender(&mut self) {}
 }

@@ -1,4 +1,4 @@
-//! Things with keys, and gateways that answer for them.
+//! Signs device messages and gateway responses for the in-process chain.
 use super::{
     abi::IThings::{self, KeyType},
     chain::CHAIN_ID,
@@ -7,37 +7,37 @@ use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolValue;
-use pervade_contracts::{Answer, DeviceMessage, Register, SignedAnswer, digest};
+use pervade_contracts::{DeviceMessage, Register, SignedResponse, ThingResponse, digest};
 
-/// A thing with a key of its own.
+/// A device with its own key.
 #[derive(Debug, Clone)]
-pub struct Device {
+pub struct SigningDevice {
     key: PrivateKeySigner,
     id: String,
     chain_id: u64,
 }
 
-impl Device {
-    /// The thing with this id on a [`super::Chain`]; its key follows from the id.
+impl SigningDevice {
+    /// Creates a device for a [`super::InProcessChain`], with a key that is derived from `id`.
     pub fn new(id: &str) -> Self {
         Self::on(CHAIN_ID, id)
     }
 
-    /// The same on a chain with this id.
+    /// Creates a device for the chain with the given chain ID.
     ///
     /// # Panics
-    /// Never: a hash is a key.
+    /// Panics if the hash of `id` is not a valid key, which is negligibly unlikely.
     pub fn on(chain_id: u64, id: &str) -> Self {
         let key = PrivateKeySigner::from_bytes(&keccak256(id)).expect("a hash is a key");
         Self { key, id: id.to_owned(), chain_id }
     }
 
-    /// Its name on the chain.
+    /// Returns the device's on-chain thing ID.
     pub fn thing(&self) -> B256 {
         keccak256(&self.id)
     }
 
-    /// Its registration by `owner`: one property `reading`, one action `stop`.
+    /// Returns the call with which `owner` registers the device. It has the property `reading` and the action `stop`.
     pub fn register(&self, owner: Address) -> IThings::registerCall {
         let id = &self.id;
         let description = format!(
@@ -55,7 +55,7 @@ impl Device {
         }
     }
 
-    /// A signed message of its first generation.
+    /// Returns the call that publishes a signed message for the thing's first generation.
     pub fn message(
         &self,
         sequence: u64,
@@ -84,18 +84,28 @@ impl Device {
     }
 }
 
-/// The report of one gateway that a request of agreement `Gateway` succeeded.
-pub fn answer(gateway: &PrivateKeySigner, request_id: U256, result: &[u8], observed_at_ms: u64) -> IThings::reportCall {
+/// Returns the call with which a gateway reports the success of a request with `Gateway` aggregation.
+pub fn success_report(
+    gateway: &PrivateKeySigner,
+    request_id: U256,
+    result: &[u8],
+    observed_at_ms: u64,
+) -> IThings::reportCall {
     let result_hash = keccak256(result);
-    let said =
-        Answer { requestId: request_id, attempt: 1, code: 0, resultHash: result_hash, observedAtMs: observed_at_ms };
-    let signed = SignedAnswer {
+    let response = ThingResponse {
+        requestId: request_id,
+        attempt: 1,
+        code: 0,
+        resultHash: result_hash,
+        observedAtMs: observed_at_ms,
+    };
+    let signed = SignedResponse {
         attempt: 1,
         code: 0,
         result: Bytes::new(),
         resultHash: result_hash,
         observedAtMs: observed_at_ms,
-        signature: sign(gateway, digest(&said, CHAIN_ID)),
+        signature: sign(gateway, digest(&response, CHAIN_ID)),
     };
     let proof = (gateway.address(), vec![signed]).abi_encode_params().into();
     IThings::reportCall { requestId: request_id, code: 0, result: Bytes::copy_from_slice(result), proof }

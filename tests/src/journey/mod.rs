@@ -1,21 +1,23 @@
-//! Scenarios of meaning: devices and contracts of several makers, read in one form and traced.
+//! In-process scenarios in which data from different devices and contracts is normalized to one model and indexed as an
+//! asset history.
 //!
 //! ```text
-//!   scenario ──transactions──► Chain: ledger, storage, observer in one thread ──► canonical index
-//!                              devices that sign, contracts in a few dozen bytes
+//!   scenario ──transactions──► InProcessChain: ledger, storage and observer in one thread ──► observation index
+//!                              signing devices, tiny bytecode contracts
 //! ```
-//! No process and no network: what is tried here is execution, index and storage together. `worst` looks for what the
-//! Semantics precompile sells too cheaply.
+//!
+//! The scenarios test execution, storage and the index together, without processes or networking. [`worst_case`]
+//! searches for inputs that the Semantics precompile underprices.
 mod chain;
 mod contracts;
 mod device;
 mod requests;
 pub(crate) mod samples;
-pub mod worst;
+pub mod worst_case;
 
-pub use chain::{Chain, Said, definition_id, events, model_call};
-pub use contracts::{cleared, commander, deploy, loaded, received};
-pub use device::{Device, answer};
+pub use chain::{HistoryEntry, InProcessChain, definition_id, events, model_call};
+pub use contracts::{carrier_contract, commander, customs_contract, deploy, retailer_contract};
+pub use device::{SigningDevice, success_report};
 pub use requests::{ACTION, above, request};
 
 /// The precompiles' interfaces.

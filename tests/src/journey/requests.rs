@@ -1,15 +1,16 @@
-//! What contracts of these scenarios ask of things: requests, and triggers that wake them.
-use super::abi::IThings::{self, Agreement, Comparison, Operation, TriggerKind};
+//! Builds the requests and triggers that the scenarios' contracts use.
+use super::abi::IThings::{self, Aggregation, Comparison, Operation, TriggerKind};
 use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256, keccak256};
 
-/// The function that triggers call.
+/// The selector of the function that triggers call.
 pub const ACTION: [u8; 4] = [0xac, 0x71, 0x0e, 0x01];
-/// What callbacks and actions may cost, wei per gas.
+/// The maximum fee for callbacks and actions, in wei per gas.
 const FEE_MAX: u128 = 100_000_000_000;
-/// Seconds after which a value counts for nothing.
+/// The age after which triggers ignore a value, in seconds.
 const AGE_MAX: u64 = 3_600;
 
-/// Asks one gateway for something, until a time in Unix seconds. What comes is read through a mapping, if it is not zero.
+/// Returns a request that one gateway serves before `deadline` (Unix seconds). A non-zero `mapping_id` decodes the
+/// result.
 pub fn request(
     thing: B256,
     operation: Operation,
@@ -23,7 +24,7 @@ pub fn request(
         affordance: affordance.to_owned(),
         input: Bytes::new(),
         mappingId: mapping_id,
-        agreement: Agreement::Gateway,
+        aggregation: Aggregation::Gateway,
         minGateways: 1,
         deadline,
         maxAttempts: 8,
@@ -36,10 +37,10 @@ pub fn request(
     IThings::requestCall { request_: request }
 }
 
-/// Fires when the thing's property is above so many degrees; again only after it was five below.
+/// Returns a trigger that fires when a property exceeds `degrees`, with a hysteresis of five degrees.
 ///
 /// # Panics
-/// Never: degrees fit.
+/// Does not panic, because every `i64` fits into an `I256`.
 pub fn above(thing: B256, model: B256, property: &str, degrees: i64) -> IThings::Trigger {
     IThings::Trigger {
         kind: TriggerKind::Threshold,
@@ -51,7 +52,7 @@ pub fn above(thing: B256, model: B256, property: &str, degrees: i64) -> IThings:
         threshold: I256::try_from(degrees).expect("degrees fit"),
         exponent: 0,
         hysteresis: U256::from(5),
-        radiusMetres: 0,
+        radiusMeters: 0,
         maxAge: AGE_MAX,
         firstTime: 0,
         interval: 0,

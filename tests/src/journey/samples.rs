@@ -1,8 +1,8 @@
-//! A large payload for each format and function of mappings, from `samples.txt`.
+//! Loads `samples.txt`, which has a large payload for each mapping format and function.
 use alloy_primitives::hex;
 use pervade_semantics::Format;
 
-/// A mapping for the property `urn:t`, in `Cel`, and a payload that it reads.
+/// A mapping for the property `urn:t`, in `Cel`, and a payload that it decodes.
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
     pub(crate) format: Format,
@@ -22,6 +22,6 @@ fn sample(line: &'static str) -> Option<Sample> {
         None => Some(part.replace("\\n", "\n").into_bytes()),
     };
     let payload = [bytes(head)?, bytes(repeated)?.repeat(count.parse().ok()?), bytes(tail)?].concat();
-    let format = Format::of(serde_json::from_str::<serde_json::Value>(program).ok()?["format"].as_str()?)?;
+    let format = Format::from_name(serde_json::from_str::<serde_json::Value>(program).ok()?["format"].as_str()?)?;
     Some(Sample { name, format, program, payload })
 }

@@ -1,7 +1,7 @@
-//! The few questions that a load run asks a node.
+//! The JSON-RPC calls that a load run makes.
 use super::{
     Connection, LoadError,
-    wallet::{Call, Signed, Terms, Wallet},
+    wallet::{Call, SignedTransaction, TransactionParams, Wallet},
 };
 use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U256, hex};
 use serde::Deserialize;
@@ -11,19 +11,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Calls of one batch outside the measured part.
+/// The batch size for calls outside the measured phase.
 const BATCH_CALLS: usize = 50;
-/// How often a block is looked for.
-const POLL: Duration = Duration::from_millis(20);
-/// Longest wait for a transaction of the set-up.
+/// The interval at which receipts are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The maximum time in seconds to wait for setup transactions.
 const INCLUSION_S_MAX: u64 = 60;
 
-/// A node, seen through one connection.
-pub struct Chain {
+/// A blocking JSON-RPC client that uses one connection.
+pub struct NodeClient {
     pub(crate) connection: Connection,
 }
 
-/// What is looked at of a receipt.
+/// The fields of a receipt that a load run uses.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ReceiptView {
@@ -32,33 +32,36 @@ pub(crate) struct ReceiptView {
     pub(crate) contract_address: Option<Address>,
 }
 
-/// What is looked at of a block.
+/// The fields of a block that a load run uses.
 #[derive(Debug, Deserialize)]
 struct BlockView {
     transactions: Vec<B256>,
 }
 
-impl Chain {
-    /// Connects.
+impl NodeClient {
+    /// Connects to a node.
     ///
     /// # Errors
-    /// Those of [`Connection::open`].
+    ///
+    /// Returns an error if [`Connection::open`] fails.
     pub fn open(url: &str) -> Result<Self, LoadError> {
         Ok(Self { connection: Connection::open(url)? })
     }
 
-    /// Number of the newest block.
+    /// Returns the latest block number.
     ///
     /// # Errors
-    /// Those of [`Connection::call`].
+    ///
+    /// Returns an error if [`Connection::call`] fails.
     pub fn block_number(&mut self) -> Result<u64, LoadError> {
         self.connection.call::<U64>("eth_blockNumber", json!([])).map(|number| number.to())
     }
 
-    /// `web3_clientVersion`.
+    /// Returns the result of `web3_clientVersion`.
     ///
     /// # Errors
-    /// Those of [`Connection::call`].
+    ///
+    /// Returns an error if [`Connection::call`] fails.
     pub fn client_version(&mut self) -> Result<String, LoadError> {
         self.connection.call("web3_clientVersion", json!([]))
     }
@@ -67,7 +70,7 @@ impl Chain {
         self.connection.call::<U64>("eth_chainId", json!([])).map(|id| id.to())
     }
 
-    /// Wei per gas.
+    /// Returns the gas price in wei.
     pub(crate) fn gas_price(&mut self) -> Result<u128, LoadError> {
         self.connection.call::<U256>("eth_gasPrice", json!([])).map(|price| price.saturating_to())
     }
@@ -78,47 +81,47 @@ impl Chain {
         Ok(count.unwrap_or_default().to())
     }
 
-    /// Hashes of a block's transactions, in order.
+    /// Returns the hashes of a block's transactions, in order.
     pub(crate) fn transactions(&mut self, block: u64) -> Result<Vec<B256>, LoadError> {
         let block: BlockView = self.connection.call("eth_getBlockByNumber", json!([U64::from(block), false]))?;
         Ok(block.transactions)
     }
 
     pub(crate) fn balances(&mut self, addresses: &[Address]) -> Result<Vec<U256>, LoadError> {
-        self.many("eth_getBalance", addresses.iter().map(|address| json!([address, "latest"])))
+        self.call_batched("eth_getBalance", addresses.iter().map(|address| json!([address, "latest"])))
     }
 
-    /// `eth_call` of `to` with each input, each answering one word.
+    /// Calls `to` with each input and decodes each result as one word.
     pub(crate) fn words(&mut self, to: Address, inputs: &[Bytes]) -> Result<Vec<U256>, LoadError> {
-        self.many("eth_call", inputs.iter().map(|input| json!([{ "to": to, "data": input }, "latest"])))
+        self.call_batched("eth_call", inputs.iter().map(|input| json!([{ "to": to, "data": input }, "latest"])))
     }
 
-    /// Brings the nonces up to date.
+    /// Loads the current nonce of each wallet from the node.
     pub(crate) fn load_nonces(&mut self, wallets: &mut [Wallet]) -> Result<(), LoadError> {
         let params = wallets.iter().map(|wallet| json!([wallet.address, "latest"]));
-        let nonces: Vec<U64> = self.many("eth_getTransactionCount", params.collect::<Vec<_>>().into_iter())?;
+        let nonces: Vec<U64> = self.call_batched("eth_getTransactionCount", params.collect::<Vec<_>>().into_iter())?;
         for (wallet, nonce) in wallets.iter_mut().zip(nonces) {
             wallet.nonce = nonce.to();
         }
         Ok(())
     }
 
-    fn many<T: serde::de::DeserializeOwned>(
+    fn call_batched<T: serde::de::DeserializeOwned>(
         &mut self,
         method: &str,
         params: impl Iterator<Item = Value>,
     ) -> Result<Vec<T>, LoadError> {
         let params: Vec<_> = params.collect();
-        let mut answers = Vec::with_capacity(params.len());
+        let mut results = Vec::with_capacity(params.len());
         for params in params.chunks(BATCH_CALLS) {
-            answers.extend(self.connection.batch::<T>(method, params)?);
+            results.extend(self.connection.batch::<T>(method, params)?);
         }
-        Ok(answers)
+        Ok(results)
     }
 
-    /// Sends transactions of the set-up and waits for all their receipts.
-    pub(crate) fn include(&mut self, transactions: &[Signed]) -> Result<Vec<ReceiptView>, LoadError> {
-        self.many::<B256>(
+    /// Sends setup transactions and waits for all of their receipts.
+    pub(crate) fn include(&mut self, transactions: &[SignedTransaction]) -> Result<Vec<ReceiptView>, LoadError> {
+        self.call_batched::<B256>(
             "eth_sendRawTransaction",
             transactions.iter().map(|tx| json!([hex::encode_prefixed(&tx.encoded)])),
         )?;
@@ -131,7 +134,7 @@ impl Chain {
                 match receipt {
                     Some(receipt) if receipt.status == U64::from(1) => break receipt,
                     Some(receipt) => {
-                        let reason = format!("set-up transaction {} failed", receipt.transaction_hash);
+                        let reason = format!("setup transaction {} failed", receipt.transaction_hash);
                         return Err(LoadError::Verification { reason });
                     }
                     None if start.elapsed().as_secs() > INCLUSION_S_MAX => {
@@ -139,7 +142,7 @@ impl Chain {
                         let included = receipts.len() as u64;
                         return Err(LoadError::Stalled { included, expected, waited_s: INCLUSION_S_MAX });
                     }
-                    None => thread::sleep(POLL),
+                    None => thread::sleep(POLL_INTERVAL),
                 }
             });
         }
@@ -147,9 +150,14 @@ impl Chain {
     }
 
     /// Deploys a contract from `owner`.
-    pub(crate) fn deploy(&mut self, owner: &mut Wallet, terms: &Terms, code: Vec<u8>) -> Result<Address, LoadError> {
+    pub(crate) fn deploy(
+        &mut self,
+        owner: &mut Wallet,
+        tx_params: &TransactionParams,
+        code: Vec<u8>,
+    ) -> Result<Address, LoadError> {
         let call = Call { to: TxKind::Create, value: U256::ZERO, gas: 3_000_000, input: code.into() };
-        let receipts = self.include(&[owner.sign(terms, call)?])?;
+        let receipts = self.include(&[owner.sign(tx_params, call)?])?;
         let address = receipts.first().and_then(|receipt| receipt.contract_address);
         address.ok_or_else(|| LoadError::Verification { reason: "the deployment has no contract address".into() })
     }

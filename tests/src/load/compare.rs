@@ -1,6 +1,7 @@
-//! Two nodes side by side: the same load, alternating, medians and ratios.
+//! Compares Pervade with anvil by running the same load against each in turn.
 use super::{
-    Chain, LoadError, LoadOptions, Report, Usage, Workload, print_reports, process::usage_of, report::table, run,
+    LoadError, LoadOptions, NodeClient, RunReport, Usage, Workload, print_reports, process::usage_of, report::table,
+    run,
 };
 use std::{
     fs::File,
@@ -12,62 +13,62 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// Longest start of a server.
+/// The maximum time that a server may take to start.
 const START_MAX: Duration = Duration::from_secs(20);
-/// How long a fresh server is left alone before its idle memory is read.
+/// The time that a new server is left idle before its memory use is read.
 const IDLE: Duration = Duration::from_secs(2);
 
-/// What is compared, and how often.
+/// The options of a comparison.
 #[derive(Debug, Clone, clap::Args)]
 pub struct CompareOptions {
-    /// Program under test
+    /// Path of the pervade binary
     #[arg(long, default_value = "target/release/pervade")]
     pub pervade: PathBuf,
-    /// The other program: anvil
+    /// Path of the anvil binary
     #[arg(long)]
     pub anvil: PathBuf,
-    /// Runs of each, alternating
+    /// Number of runs per program and workload
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Loads to compare
+    /// Workloads to compare
     #[arg(long, value_enum, value_delimiter = ',', default_value = "transfers,erc20")]
     pub workloads: Vec<Workload>,
-    /// Transactions of each run
+    /// Number of transactions per run
     #[arg(long, default_value_t = 50_000)]
     pub count: u64,
     /// Number of senders
     #[arg(long, default_value_t = 400)]
     pub senders: u32,
-    /// Calls of one JSON-RPC batch
+    /// Number of calls per JSON-RPC batch
     #[arg(long, default_value_t = 50)]
     pub batch: usize,
-    /// Connections
+    /// Number of connections
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
-    /// Gas limit of both nodes' blocks
+    /// Block gas limit of both nodes
     #[arg(long, default_value_t = 1_000_000_000)]
     pub gas_limit: u64,
-    /// Block period of pervade (anvil has one second); 0: a block as soon as there are transactions
+    /// Block period of Pervade, or 0 to build blocks on demand (anvil uses one second)
     #[arg(long, default_value = "250ms")]
     pub period: String,
 }
 
-/// A node that was started for one run. Killed, and its data removed, when dropped.
-pub struct Server {
+/// A node that was started for one run. Dropping it kills the process and deletes its data.
+pub struct ServerUnderTest {
     child: Child,
     url: String,
     idle: Usage,
     _directory: TempDir,
 }
 
-/// Which program.
+/// One of the compared programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Program {
     Pervade,
     Anvil,
 }
 
-/// Medians of one program under one load.
+/// The median results of one program under one workload.
 struct Medians {
     rate: f64,
     cpu_per_10k: f64,
@@ -75,20 +76,21 @@ struct Medians {
     idle_mib: f64,
 }
 
-/// Runs everything and prints the tables. A run without a verified result is left out, and told.
+/// Runs the comparison and prints the results. A failed run is reported and excluded from the medians.
 ///
 /// # Errors
-/// [`LoadError::Runs`]: some have none.
+///
+/// Returns [`LoadError::Runs`] if any run failed.
 pub fn compare(options: &CompareOptions) -> Result<(), LoadError> {
     println!(
         "pervade: on disk, {}; anvil: in memory, --block-time 1 --order fifo; gas limit {} for both; {} runs each, alternating\n",
-        if options.period == "0" { "blocks on demand".into() } else { format!("a block each {}", options.period) },
+        if options.period == "0" { "blocks on demand".into() } else { format!("a block every {}", options.period) },
         options.gas_limit,
         options.runs
     );
     let (mut rows, mut failed) = (Vec::new(), 0);
     for workload in &options.workloads {
-        let mut results: [Vec<(Report, Usage)>; 2] = [Vec::new(), Vec::new()];
+        let mut results: [Vec<(RunReport, Usage)>; 2] = [Vec::new(), Vec::new()];
         for _ in 0..options.runs {
             for (results, program) in results.iter_mut().zip([Program::Pervade, Program::Anvil]) {
                 match run_once(options, program, *workload) {
@@ -117,7 +119,10 @@ pub fn compare(options: &CompareOptions) -> Result<(), LoadError> {
     }
     let head = ["workload", "medians", "included/s", "CPU s/10,000", "peak MiB", "idle MiB"];
     println!("\n{}", table(&head, &rows));
-    println!("\naims: rate at least 2.50, CPU at most 0.333, peak memory at most 1.00 of anvil's; idle below 100 MiB");
+    println!(
+        "\ntargets relative to anvil: rate at least 2.50, CPU at most 0.333, peak memory at most 1.00; idle below \
+         100 MiB"
+    );
     match failed {
         0 => Ok(()),
         failed => Err(LoadError::Runs { failed, runs: options.workloads.len() * options.runs * 2 }),
@@ -135,8 +140,8 @@ fn row(workload: &str, name: &str, medians: &Medians) -> Vec<String> {
     ]
 }
 
-fn run_once(options: &CompareOptions, program: Program, workload: Workload) -> Result<(Report, Usage), LoadError> {
-    let server = Server::start(options, program)?;
+fn run_once(options: &CompareOptions, program: Program, workload: Workload) -> Result<(RunReport, Usage), LoadError> {
+    let server = ServerUnderTest::start(options, program)?;
     let load = LoadOptions {
         url: server.url.clone(),
         workload,
@@ -150,8 +155,8 @@ fn run_once(options: &CompareOptions, program: Program, workload: Workload) -> R
     Ok((run(&load)?, server.idle))
 }
 
-fn medians(results: &[(Report, Usage)]) -> Medians {
-    let median = |value: &dyn Fn(&(Report, Usage)) -> f64| {
+fn medians(results: &[(RunReport, Usage)]) -> Medians {
+    let median = |value: &dyn Fn(&(RunReport, Usage)) -> f64| {
         let mut values: Vec<f64> = results.iter().map(value).collect();
         values.sort_by(f64::total_cmp);
         values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
@@ -164,7 +169,7 @@ fn medians(results: &[(Report, Usage)]) -> Medians {
     }
 }
 
-impl Server {
+impl ServerUnderTest {
     fn start(options: &CompareOptions, program: Program) -> Result<Self, LoadError> {
         let path = match program {
             Program::Pervade => &options.pervade,
@@ -192,21 +197,21 @@ impl Server {
         let child = child.map_err(|error| fail(error.to_string()))?;
         let url = format!("http://127.0.0.1:{port}");
         let mut server = Self { child, url, idle: Usage::default(), _directory: directory };
-        server.wait_until_it_answers(&fail)?;
+        server.wait_until_ready(&fail)?;
         thread::sleep(IDLE);
         server.idle = usage_of(server.child.id())?;
         Ok(server)
     }
 
-    fn wait_until_it_answers(&mut self, fail: &dyn Fn(String) -> LoadError) -> Result<(), LoadError> {
+    fn wait_until_ready(&mut self, fail: &dyn Fn(String) -> LoadError) -> Result<(), LoadError> {
         let start = Instant::now();
-        while Chain::open(&self.url).and_then(|mut chain| chain.block_number()).is_err() {
+        while NodeClient::open(&self.url).and_then(|mut chain| chain.block_number()).is_err() {
             if let Ok(Some(status)) = self.child.try_wait() {
                 let log = std::fs::read_to_string(self._directory.path().join("log")).unwrap_or_default();
-                return Err(fail(format!("ended with {status}: {log}")));
+                return Err(fail(format!("exited with {status}: {log}")));
             }
             if start.elapsed() > START_MAX {
-                return Err(fail("does not answer".into()));
+                return Err(fail("did not respond in time".into()));
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -214,14 +219,14 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for ServerUnderTest {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A port that nobody has now.
+/// Returns a port that is currently free.
 fn free_port() -> std::io::Result<u16> {
     TcpListener::bind(("127.0.0.1", 0))?.local_addr().map(|address| address.port())
 }
@@ -231,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_fails_does_not_end_the_comparison() {
+    fn failed_run_does_not_abort_comparison() {
         let options = CompareOptions {
             pervade: "/bin/false".into(),
             anvil: "/bin/false".into(),

@@ -1,76 +1,76 @@
-//! Errors of the load tool.
+//! The error type of the load generator.
 
-/// Why a run has no result.
+/// An error that ends a load run.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The node cannot be reached, or hung up.
+    /// The node is unreachable or closed the connection.
     #[error("{url}: {source}")]
     Connection {
-        /// The node.
+        /// The URL of the node.
         url: String,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Only plain `http://host:port` is spoken.
+    /// The URL is not a plain `http://host:port` URL.
     #[error("{url}: not of the form http://host:port")]
     Url {
-        /// What was given.
+        /// The invalid URL.
         url: String,
     },
-    /// The answer is not HTTP or not JSON-RPC.
-    #[error("{url}: unexpected answer: {reason}")]
-    Answer {
-        /// The node.
+    /// The response is not valid HTTP or JSON-RPC.
+    #[error("{url}: unexpected response: {reason}")]
+    Response {
+        /// The URL of the node.
         url: String,
-        /// What is wrong with it.
+        /// A description of the problem.
         reason: String,
     },
-    /// The node answered with an error.
+    /// The node returned a JSON-RPC error.
     #[error("{method}: {message}")]
     Rpc {
-        /// What was asked.
+        /// The method that was called.
         method: String,
-        /// The error.
+        /// The error that the node returned.
         message: String,
     },
-    /// Not everything was included in time.
-    #[error("only {included} of {expected} transactions were included: nothing new for {waited_s} s")]
+    /// Some transactions were not included in time.
+    #[error("only {included} of {expected} transactions were included; no progress for {waited_s} s")]
     Stalled {
-        /// Included so far.
+        /// The number of transactions included so far.
         included: u64,
-        /// Submitted.
+        /// The number of transactions submitted.
         expected: u64,
-        /// How long nothing came.
+        /// The time without progress in seconds.
         waited_s: u64,
     },
-    /// What the chain says afterwards is not what was sent.
-    #[error("verification: {reason}")]
+    /// The chain does not match the submitted transactions.
+    #[error("verification failed: {reason}")]
     Verification {
-        /// What differs.
+        /// A description of the mismatch.
         reason: String,
     },
-    /// An option cannot be used.
+    /// A command-line option is invalid.
     #[error("{option}: {reason}")]
     Option {
-        /// Its name.
+        /// The name of the option.
         option: &'static str,
-        /// Why.
+        /// A description of the problem.
         reason: String,
     },
-    /// A server under test cannot be run.
+    /// A server under test failed to start.
     #[error("{program}: {reason}")]
     Server {
-        /// Its program.
+        /// The path of its binary.
         program: String,
-        /// Why.
+        /// A description of the failure.
         reason: String,
     },
-    /// A comparison has results, but not of every run.
+    /// Some runs of a comparison failed.
     #[error("{failed} of {runs} runs failed")]
     Runs {
-        /// How many have no result.
+        /// The number of failed runs.
         failed: usize,
-        /// How many there were.
+        /// The total number of runs.
         runs: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! One keep-alive HTTP/1.1 connection, as little work as a request can be.
+//! A minimal keep-alive HTTP/1.1 client, designed to use as little CPU per request as possible.
 use super::LoadError;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// A node that says nothing for so long is taken for dead.
+/// The read timeout after which the node is considered dead.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection to a node.
@@ -16,14 +16,15 @@ pub struct Connection {
     url: String,
     host: String,
     stream: BufReader<TcpStream>,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl Connection {
     /// Connects to `http://host:port`.
     ///
     /// # Errors
-    /// [`LoadError::Url`], [`LoadError::Connection`].
+    ///
+    /// Returns an error if the URL is invalid or the connection fails.
     pub fn open(url: &str) -> Result<Self, LoadError> {
         let host = url
             .strip_prefix("http://")
@@ -41,33 +42,36 @@ impl Connection {
             url: url.into(),
             host: host.into(),
             stream: BufReader::with_capacity(64 * 1024, stream),
-            answer: Vec::new(),
+            response: Vec::new(),
         })
     }
 
-    /// Sends a body and gives the answer's body.
+    /// Posts a body and returns the response body.
     ///
     /// # Errors
-    /// [`LoadError::Connection`], [`LoadError::Answer`].
+    ///
+    /// Returns an error if the connection fails or the response is not valid HTTP.
     pub fn post(&mut self, body: &[u8]) -> Result<&[u8], LoadError> {
         self.exchange(body).map_err(|source| LoadError::Connection { url: self.url.clone(), source })?;
-        Ok(&self.answer)
+        Ok(&self.response)
     }
 
-    /// One call.
+    /// Calls a JSON-RPC method.
     ///
     /// # Errors
-    /// [`LoadError::Rpc`] and those of [`Self::post`].
+    ///
+    /// Returns an error if the request fails, the node returns an error, or the result cannot be decoded.
     pub fn call<T: DeserializeOwned>(&mut self, method: &str, params: Value) -> Result<T, LoadError> {
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let answer: Value = self.post_json(&request)?;
-        self.result(method, answer)
+        let response: Value = self.post_json(&request)?;
+        self.result(method, response)
     }
 
-    /// Many calls of one method in a batch; answers in the order of `params`.
+    /// Calls one method several times in a batch, and returns the results in the order of `params`.
     ///
     /// # Errors
-    /// Those of [`Self::call`].
+    ///
+    /// Returns an error if any call fails. See [`Self::call`].
     pub fn batch<T: DeserializeOwned>(&mut self, method: &str, params: &[Value]) -> Result<Vec<T>, LoadError> {
         if params.is_empty() {
             return Ok(Vec::new());
@@ -75,27 +79,27 @@ impl Connection {
         let request = params.iter().enumerate();
         let request =
             request.map(|(id, params)| json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params }));
-        let mut answers: Vec<Value> = self.post_json(&Value::Array(request.collect()))?;
-        answers.sort_by_key(|answer| answer["id"].as_u64());
-        answers.into_iter().map(|answer| self.result(method, answer)).collect()
+        let mut responses: Vec<Value> = self.post_json(&Value::Array(request.collect()))?;
+        responses.sort_by_key(|response| response["id"].as_u64());
+        responses.into_iter().map(|response| self.result(method, response)).collect()
     }
 
     fn post_json<T: DeserializeOwned>(&mut self, request: &Value) -> Result<T, LoadError> {
         let body = request.to_string();
         self.post(body.as_bytes())?;
-        let answer = &self.answer;
-        serde_json::from_slice(answer).map_err(|error| {
-            let text = String::from_utf8_lossy(answer.get(..300).unwrap_or(answer)).into_owned();
-            LoadError::Answer { url: self.url.clone(), reason: format!("{error}: {text}") }
+        let response = &self.response;
+        serde_json::from_slice(response).map_err(|error| {
+            let text = String::from_utf8_lossy(response.get(..300).unwrap_or(response)).into_owned();
+            LoadError::Response { url: self.url.clone(), reason: format!("{error}: {text}") }
         })
     }
 
-    fn result<T: DeserializeOwned>(&self, method: &str, mut answer: Value) -> Result<T, LoadError> {
-        if let Some(error) = answer.get("error") {
+    fn result<T: DeserializeOwned>(&self, method: &str, mut response: Value) -> Result<T, LoadError> {
+        if let Some(error) = response.get("error") {
             return Err(LoadError::Rpc { method: method.into(), message: error.to_string() });
         }
-        serde_json::from_value(answer["result"].take())
-            .map_err(|error| LoadError::Answer { url: self.url.clone(), reason: format!("{method}: {error}") })
+        serde_json::from_value(response["result"].take())
+            .map_err(|error| LoadError::Response { url: self.url.clone(), reason: format!("{method}: {error}") })
     }
 
     fn exchange(&mut self, body: &[u8]) -> io::Result<()> {
@@ -107,17 +111,17 @@ impl Connection {
         let stream = self.stream.get_mut();
         stream.write_all(&[head.as_bytes(), body].concat())?;
         let length = self.read_head()?;
-        self.answer.clear();
+        self.response.clear();
         match length {
             Some(bytes) => {
-                self.answer.resize(bytes, 0);
-                self.stream.read_exact(&mut self.answer)
+                self.response.resize(bytes, 0);
+                self.stream.read_exact(&mut self.response)
             }
             None => self.read_chunks(),
         }
     }
 
-    /// Content length, `None` if the body is chunked.
+    /// Reads the response headers and returns the content length, or `None` if the body is chunked.
     fn read_head(&mut self) -> io::Result<Option<usize>> {
         let mut length = None;
         let mut line = String::new();
@@ -142,10 +146,10 @@ impl Connection {
             line.clear();
             self.stream.read_line(&mut line)?;
             let bytes = usize::from_str_radix(line.trim(), 16).map_err(|_| io::Error::other("malformed chunk"))?;
-            let start = self.answer.len();
-            self.answer.resize(start + bytes + 2, 0);
-            self.stream.read_exact(&mut self.answer[start..])?;
-            self.answer.truncate(start + bytes);
+            let start = self.response.len();
+            self.response.resize(start + bytes + 2, 0);
+            self.stream.read_exact(&mut self.response[start..])?;
+            self.response.truncate(start + bytes);
             if bytes == 0 {
                 return Ok(());
             }

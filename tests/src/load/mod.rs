@@ -1,12 +1,13 @@
-//! A load generator that knows a node by its JSON-RPC alone.
+//! A load generator that works with any Ethereum node through JSON-RPC.
 //!
 //! ```text
-//! mnemonic ─▶ senders ─▶ funded ─▶ all transactions signed ─▶ batches ─▶ N connections ─▶ node
-//!                                                                             watcher ◀─ blocks
-//! transactions of every block, balances of every recipient ◀─ verification, after the clock stopped
+//! prepare   derive senders from the mnemonic ─▶ fund them ─▶ sign all transactions ─▶ encode batches
+//! measure   submit the batches over N connections, and poll blocks until all transactions are included
+//! verify    check the transactions of every block and the balance of every recipient
 //! ```
-//! Everything that costs CPU here happens before the first batch leaves or after the last block came: what runs
-//! in between is a blocking socket a connection, so that generator and node hardly compete on a small machine.
+//!
+//! All CPU-intensive work happens before or after the measured phase. That phase uses only one blocking socket per
+//! connection, so the generator barely competes with the node on a small machine.
 mod chain;
 mod compare;
 mod error;
@@ -18,12 +19,12 @@ mod verify;
 mod wallet;
 mod workload;
 
-pub use chain::Chain;
-pub use compare::{CompareOptions, Server, compare};
+pub use chain::NodeClient;
+pub use compare::{CompareOptions, ServerUnderTest, compare};
 pub use error::LoadError;
 pub use http::Connection;
 pub(crate) use process::reset_peak;
 pub use process::{Usage, own_usage, usage_of};
-pub use report::{Report, print_reports, table};
+pub use report::{RunReport, print_reports, table};
 pub use run::{LoadOptions, run};
 pub use workload::Workload;

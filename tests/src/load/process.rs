@@ -1,38 +1,40 @@
-//! What a process used, as Linux counts it.
+//! Reads the CPU time and memory use of a process from Linux's `/proc`.
 use super::LoadError;
 use std::fs;
 
-/// Ticks of the CPU times in `/proc` a second (`USER_HZ`, 100 on every Linux that Rust's standard library knows).
+/// The number of CPU time ticks per second in `/proc` (`USER_HZ`), which is 100 on all supported platforms.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// CPU and memory of a process.
+/// The CPU time and memory use of a process.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Usage {
-    /// User and system time of all its threads, seconds.
+    /// The user and system time of all threads in seconds.
     pub cpu_s: f64,
-    /// Most resident memory so far, MiB.
+    /// The peak resident memory in MiB.
     pub peak_mib: f64,
-    /// Resident memory now, MiB.
+    /// The current resident memory in MiB.
     pub resident_mib: f64,
 }
 
-/// Reads `/proc/PID`.
+/// Returns the resource usage of a process.
 ///
 /// # Errors
-/// [`LoadError::Option`] if there is no such process.
+///
+/// Returns [`LoadError::Option`] if the process does not exist.
 pub fn usage_of(pid: u32) -> Result<Usage, LoadError> {
     read(&pid.to_string())
 }
 
-/// Usage of this process.
+/// Returns the resource usage of this process.
 ///
 /// # Errors
-/// Like [`usage_of`].
+///
+/// Returns an error if `/proc/self` cannot be read.
 pub fn own_usage() -> Result<Usage, LoadError> {
     read("self")
 }
 
-/// Makes the peak start again from what is resident now, where the kernel allows it.
+/// Resets the peak resident memory to the current value, if the kernel allows it.
 pub(crate) fn reset_peak(pid: u32) {
     let _ = fs::write(format!("/proc/{pid}/clear_refs"), "5");
 }
@@ -40,7 +42,8 @@ pub(crate) fn reset_peak(pid: u32) {
 fn read(pid: &str) -> Result<Usage, LoadError> {
     let fail = |reason: String| LoadError::Option { option: "--pid", reason };
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).map_err(|error| fail(format!("{pid}: {error}")))?;
-    // The name in parentheses may hold anything: fields count from the last one. utime and stime are the 14th and 15th.
+    // The process name may contain any character, so count fields from the last `)`. `utime` and `stime` are fields 14
+    // and 15.
     let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace();
     let ticks: f64 = fields.skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum();
     let status = fs::read_to_string(format!("/proc/{pid}/status")).map_err(|error| fail(format!("{pid}: {error}")))?;

@@ -1,35 +1,35 @@
-//! Figures and tables.
+//! The results of a load run, and table formatting.
 use super::Workload;
 use std::ops::Range;
 
-/// What a run measured.
+/// The measurements of one load run.
 #[derive(Debug, Clone)]
-pub struct Report {
-    /// `web3_clientVersion`.
+pub struct RunReport {
+    /// The node's `web3_clientVersion`.
     pub client: String,
-    /// What was done.
+    /// The workload that was run.
     pub workload: Workload,
-    /// Transactions or reads.
+    /// The number of transactions or reads.
     pub count: u64,
-    /// Blocks from the first submission on, to the one that completed the run.
+    /// The blocks from the first submission to the inclusion of the last transaction.
     pub blocks: Range<u64>,
-    /// From the first submission to the last block, seconds.
+    /// The time in seconds from the first submission to the last block.
     pub elapsed_s: f64,
-    /// From the first submission to the last answer, seconds.
+    /// The time in seconds from the first submission to the last response.
     pub submitted_s: f64,
-    /// CPU time of the node, seconds.
+    /// The node's CPU time in seconds.
     pub cpu_s: Option<f64>,
-    /// Peak resident memory of the node, MiB.
+    /// The node's peak resident memory in MiB.
     pub peak_mib: Option<f64>,
 }
 
-impl Report {
-    /// Transactions (or reads) a second.
+impl RunReport {
+    /// Returns the number of transactions or reads per second.
     pub fn rate(&self) -> f64 {
         self.count as f64 / self.elapsed_s
     }
 
-    /// CPU seconds per 10,000 transactions (or reads).
+    /// Returns the CPU seconds per 10,000 transactions or reads.
     pub fn cpu_per_10k(&self) -> Option<f64> {
         self.cpu_s.map(|cpu_s| cpu_s * 10_000.0 / self.count as f64)
     }
@@ -50,14 +50,14 @@ impl Report {
     }
 }
 
-/// Prints one line a run.
-pub fn print_reports(reports: &[Report]) {
+/// Prints a table with one row per run.
+pub fn print_reports(reports: &[RunReport]) {
     let head =
         ["node", "workload", "count", "blocks", "submitted s", "included s", "per s", "CPU s/10,000", "peak MiB"];
-    println!("{}", table(&head, &reports.iter().map(Report::row).collect::<Vec<_>>()));
+    println!("{}", table(&head, &reports.iter().map(RunReport::row).collect::<Vec<_>>()));
 }
 
-/// A table with right-aligned figures and left-aligned first columns.
+/// Formats a table with left-aligned text columns and right-aligned numeric columns.
 pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let head: Vec<String> = head.iter().map(|name| (*name).to_owned()).collect();
     let width = |column: usize| {

@@ -1,10 +1,10 @@
-//! One run: prepare, submit, watch, verify.
+//! Runs one load test: prepares transactions, submits them, waits for their inclusion and verifies the result.
 use super::{
-    Chain, Connection, LoadError, Report, Workload,
+    Connection, LoadError, NodeClient, RunReport, Workload,
     process::{reset_peak, usage_of},
     verify::verify_inclusion,
-    wallet::{Call, Signed, Terms, Wallet},
-    workload::Prepared,
+    wallet::{Call, SignedTransaction, TransactionParams, Wallet},
+    workload::PreparedWorkload,
 };
 use alloy_primitives::{TxKind, U256, hex};
 use std::{
@@ -16,44 +16,45 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The well-known test mnemonic: both kinds of development node give its first accounts 10,000 ether.
+/// The well-known test mnemonic. Both Pervade and anvil fund its first accounts with 10,000 ether in development mode.
 pub const MNEMONIC: &str = "test test test test test test test test test test test junk";
-/// Fee cap of a chain with fees, wei per gas: a hundred times the first base fee leaves room for 39 full blocks.
+/// The fee cap in wei per gas on a chain with fees. It is 100 times the initial base fee, which allows for 39 full
+/// blocks.
 const FEE_CAP: u128 = 100_000_000_000;
-/// Tip cap of a chain with fees, wei per gas.
+/// The priority fee cap in wei per gas on a chain with fees.
 const TIP_CAP: u128 = 1_000_000_000;
-/// How often the watcher asks for a new block.
-const WATCH: Duration = Duration::from_millis(20);
-/// A run without a new transaction for so long has failed.
+/// The interval at which new blocks are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The number of seconds without a newly included transaction after which a run fails.
 const STALL_S_MAX: u64 = 60;
-/// CPU time is read this long after the last block: work that a node puts off belongs to it.
+/// The delay between the last block and reading the CPU time, so that the node's deferred work is included.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// What a run does.
+/// The options of a load run.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LoadOptions {
-    /// JSON-RPC over HTTP
+    /// HTTP URL of the node's JSON-RPC endpoint
     #[arg(long, default_value = "http://127.0.0.1:8545")]
     pub url: String,
-    /// What the senders do
+    /// Workload to run
     #[arg(long, value_enum, default_value = "transfers")]
     pub workload: Workload,
     /// Number of senders
     #[arg(long, default_value_t = 400)]
     pub senders: u32,
-    /// Transactions (or reads) in all
+    /// Total number of transactions or reads
     #[arg(long, default_value_t = 50_000)]
     pub count: u64,
-    /// Calls of one JSON-RPC batch
+    /// Number of calls per JSON-RPC batch
     #[arg(long, default_value_t = 50)]
     pub batch: usize,
-    /// Connections, each with one batch under way
+    /// Number of connections, each with one batch in flight
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
-    /// Process of the node: its CPU time and peak memory are reported
+    /// Process ID of the node, to report its CPU time and peak memory
     #[arg(long)]
     pub pid: Option<u32>,
-    /// Keys come from this mnemonic; account 0 pays for all
+    /// Mnemonic from which keys are derived; account 0 funds the senders
     #[arg(long, default_value = MNEMONIC)]
     pub mnemonic: String,
     /// Index of the first sender
@@ -77,29 +78,30 @@ impl Default for LoadOptions {
     }
 }
 
-/// Runs the load, and verifies that every transaction was included and what came of it.
+/// Runs the load, then verifies that every transaction was included and had the expected effect.
 ///
 /// # Errors
-/// [`LoadError`].
-pub fn run(options: &LoadOptions) -> Result<Report, LoadError> {
+///
+/// Returns an error if an option is invalid, a call fails, inclusion stalls or verification fails.
+pub fn run(options: &LoadOptions) -> Result<RunReport, LoadError> {
     check(options)?;
-    let mut chain = Chain::open(&options.url)?;
+    let mut chain = NodeClient::open(&options.url)?;
     let client = chain.client_version()?;
-    let terms = terms(&mut chain)?;
+    let tx_params = tx_params(&mut chain)?;
     let mut owner = Wallet::derive(&options.mnemonic, 0, 1)?;
     let mut senders = Wallet::derive(&options.mnemonic, options.first_sender, options.senders)?;
     chain.load_nonces(&mut owner)?;
     let per_sender = options.count.div_ceil(u64::from(options.senders));
-    if !options.workload.only_asks() {
-        fund(&mut chain, &mut owner[0], &senders, &terms, options.workload, per_sender)?;
+    if !options.workload.is_read_only() {
+        fund(&mut chain, &mut owner[0], &senders, &tx_params, options.workload, per_sender)?;
     }
-    let mut prepared = Prepared::new(options.workload, &mut chain, &mut owner[0], &senders, &terms)?;
-    if options.workload.only_asks() {
-        let batches = prepared.question_batches(options.count, options.batch);
+    let mut prepared = PreparedWorkload::new(options.workload, &mut chain, &mut owner[0], &senders, &tx_params)?;
+    if options.workload.is_read_only() {
+        let batches = prepared.read_batches(options.count, options.batch);
         return measure_reads(options, client, batches);
     }
     chain.load_nonces(&mut senders)?;
-    let signed = prepared.sign(&mut senders, per_sender, &terms)?;
+    let signed = prepared.sign(&mut senders, per_sender, &tx_params)?;
     let batches = batches_by_connection(&signed, options);
     let expected = signed.iter().map(|own| own.len() as u64).sum();
     let report = measure(options, &mut chain, client, batches, expected)?;
@@ -121,50 +123,52 @@ fn check(options: &LoadOptions) -> Result<(), LoadError> {
     }
 }
 
-fn terms(chain: &mut Chain) -> Result<Terms, LoadError> {
+fn tx_params(chain: &mut NodeClient) -> Result<TransactionParams, LoadError> {
     let free = chain.gas_price()? == 0;
-    Ok(Terms {
+    Ok(TransactionParams {
         chain_id: chain.chain_id()?,
         fee_cap: if free { 0 } else { FEE_CAP },
         tip_cap: if free { 0 } else { TIP_CAP },
     })
 }
 
-/// Gives each sender what its transactions can cost at most.
+/// Funds each sender with the maximum cost of its transactions.
 fn fund(
-    chain: &mut Chain,
+    chain: &mut NodeClient,
     owner: &mut Wallet,
     senders: &[Wallet],
-    terms: &Terms,
+    tx_params: &TransactionParams,
     workload: Workload,
     per_sender: u64,
 ) -> Result<(), LoadError> {
-    let each = U256::from(terms.fee_cap) * U256::from(workload.gas()) * U256::from(per_sender) + U256::from(per_sender);
+    let required =
+        U256::from(tx_params.fee_cap) * U256::from(workload.gas()) * U256::from(per_sender) + U256::from(per_sender);
     let addresses: Vec<_> = senders.iter().map(|sender| sender.address).collect();
-    let mut gifts = Vec::new();
+    let mut transfers = Vec::new();
     for (address, balance) in addresses.iter().zip(chain.balances(&addresses)?) {
-        if balance < each {
+        if balance < required {
             let call =
-                Call { to: TxKind::Call(*address), value: each - balance, gas: 21_000, input: Default::default() };
-            gifts.push(owner.sign(terms, call)?);
+                Call { to: TxKind::Call(*address), value: required - balance, gas: 21_000, input: Default::default() };
+            transfers.push(owner.sign(tx_params, call)?);
         }
     }
-    chain.include(&gifts).map(drop)
+    chain.include(&transfers).map(drop)
 }
 
-/// Each connection has its own senders, so that a sender's transactions arrive in nonce order; within a connection
-/// senders take turns.
-fn batches_by_connection(signed: &[Vec<Signed>], options: &LoadOptions) -> Vec<Vec<Vec<u8>>> {
+/// Encodes the batches of each connection. Each sender uses one connection, so that its transactions arrive in nonce
+/// order. The senders of a connection are interleaved.
+fn batches_by_connection(signed: &[Vec<SignedTransaction>], options: &LoadOptions) -> Vec<Vec<Vec<u8>>> {
     let per_connection = signed.len().div_ceil(options.connections);
     let connections = signed.chunks(per_connection).map(|senders| {
-        let turns = senders.iter().map(Vec::len).max().unwrap_or(0);
-        let in_turn: Vec<_> = (0..turns).flat_map(|turn| senders.iter().filter_map(move |own| own.get(turn))).collect();
-        in_turn.chunks(options.batch).map(batch_body).collect()
+        let rounds = senders.iter().map(Vec::len).max().unwrap_or(0);
+        let interleaved: Vec<_> =
+            (0..rounds).flat_map(|round| senders.iter().filter_map(move |own| own.get(round))).collect();
+        interleaved.chunks(options.batch).map(batch_body).collect()
     });
     connections.collect()
 }
 
-fn batch_body(transactions: &[&Signed]) -> Vec<u8> {
+fn batch_body(transactions: &[&SignedTransaction]) -> Vec<u8> {
     let calls: Vec<_> = transactions
         .iter()
         .enumerate()
@@ -178,11 +182,11 @@ fn batch_body(transactions: &[&Signed]) -> Vec<u8> {
 
 fn measure(
     options: &LoadOptions,
-    chain: &mut Chain,
+    chain: &mut NodeClient,
     client: String,
     batches: Vec<Vec<Vec<u8>>>,
     expected: u64,
-) -> Result<Report, LoadError> {
+) -> Result<RunReport, LoadError> {
     let first = chain.block_number()? + 1;
     let before = start_usage(options)?;
     let (stop, failed) = (AtomicBool::new(false), AtomicBool::new(false));
@@ -200,7 +204,7 @@ fn measure(
             .collect();
         ready.wait();
         let start = Instant::now();
-        let watched = watch(chain, first, expected, start, &failed);
+        let watched = wait_for_inclusion(chain, first, expected, start, &failed);
         stop.store(true, Ordering::Relaxed);
         let mut submitted_s: f64 = 0.0;
         for submitter in submitters {
@@ -210,7 +214,7 @@ fn measure(
         }
         let (last, elapsed) = watched?;
         let usage = end_usage(options, before)?;
-        Ok(Report {
+        Ok(RunReport {
             client,
             workload: options.workload,
             count: expected,
@@ -223,7 +227,7 @@ fn measure(
     })
 }
 
-/// When the last answer came.
+/// Submits the batches on one connection and returns the time of the last response.
 fn submit(url: &str, batches: &[Vec<u8>], ready: &Barrier, stop: &AtomicBool) -> Result<Instant, LoadError> {
     let connection = Connection::open(url);
     ready.wait();
@@ -232,18 +236,18 @@ fn submit(url: &str, batches: &[Vec<u8>], ready: &Barrier, stop: &AtomicBool) ->
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let answer = connection.post(batch)?;
-        if let Some(at) = answer.windows(8).position(|window| window == b"\"error\":") {
-            let text = String::from_utf8_lossy(&answer[at..answer.len().min(at + 300)]).into_owned();
+        let response = connection.post(batch)?;
+        if let Some(at) = response.windows(8).position(|window| window == b"\"error\":") {
+            let text = String::from_utf8_lossy(&response[at..response.len().min(at + 300)]).into_owned();
             return Err(LoadError::Rpc { method: "eth_sendRawTransaction".into(), message: text });
         }
     }
     Ok(Instant::now())
 }
 
-/// Counts included transactions until all are in; the last block, and when it was seen.
-fn watch(
-    chain: &mut Chain,
+/// Waits until all transactions are included. Returns the last block and the elapsed time at which it was seen.
+fn wait_for_inclusion(
+    chain: &mut NodeClient,
     first: u64,
     expected: u64,
     start: Instant,
@@ -269,11 +273,11 @@ fn watch(
         if failed.load(Ordering::Relaxed) || waited_s > STALL_S_MAX {
             return Err(LoadError::Stalled { included, expected, waited_s });
         }
-        thread::sleep(WATCH);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
-fn measure_reads(options: &LoadOptions, client: String, batches: Vec<Vec<u8>>) -> Result<Report, LoadError> {
+fn measure_reads(options: &LoadOptions, client: String, batches: Vec<Vec<u8>>) -> Result<RunReport, LoadError> {
     let before = start_usage(options)?;
     let stop = AtomicBool::new(false);
     let per_connection = batches.len().div_ceil(options.connections);
@@ -289,7 +293,7 @@ fn measure_reads(options: &LoadOptions, client: String, batches: Vec<Vec<u8>>) -
         }
         let elapsed_s = start.elapsed().as_secs_f64();
         let usage = end_usage(options, before)?;
-        Ok(Report {
+        Ok(RunReport {
             client,
             workload: options.workload,
             count: options.count,
@@ -302,14 +306,14 @@ fn measure_reads(options: &LoadOptions, client: String, batches: Vec<Vec<u8>>) -
     })
 }
 
-/// CPU seconds so far.
+/// Resets the node's peak memory and returns its CPU time so far in seconds.
 fn start_usage(options: &LoadOptions) -> Result<Option<f64>, LoadError> {
     let Some(pid) = options.pid else { return Ok(None) };
     reset_peak(pid);
     Ok(Some(usage_of(pid)?.cpu_s))
 }
 
-/// CPU seconds since, and peak memory in MiB.
+/// Returns the node's CPU seconds since `before` and its peak memory in MiB.
 fn end_usage(options: &LoadOptions, before: Option<f64>) -> Result<Option<(f64, f64)>, LoadError> {
     let (Some(pid), Some(before)) = (options.pid, before) else { return Ok(None) };
     thread::sleep(SETTLE);

@@ -1,14 +1,14 @@
-//! What the senders do.
+//! The workloads, with their setup, transactions and verification.
 use super::{
-    Chain, LoadError,
-    wallet::{Call, Signed, Terms, Wallet},
+    LoadError, NodeClient,
+    wallet::{Call, SignedTransaction, TransactionParams, Wallet},
 };
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex, keccak256};
 use rayon::prelude::*;
 
-/// Creation code of `LoadToken` in `tests/contracts/LoadToken.sol`; its constructor's argument follows it.
+/// The init code of `LoadToken` in `tests/contracts/LoadToken.sol`, without the constructor argument.
 const TOKEN_CODE: &str = include_str!("../../contracts/LoadToken.hex");
-/// Creation code of `FreshSlots` there.
+/// The init code of `FreshSlots` in the same file.
 const FRESH_SLOTS_CODE: &str = include_str!("../../contracts/FreshSlots.hex");
 /// `transfer(address,uint256)`
 const TRANSFER: [u8; 4] = hex!("a9059cbb");
@@ -18,30 +18,30 @@ const BALANCE_OF: [u8; 4] = hex!("70a08231");
 const WRITE: [u8; 4] = hex!("2f048afa");
 /// `slots(uint256)`
 const SLOTS: [u8; 4] = hex!("387dd9e9");
-/// Slots that one `write` fills.
+/// The number of slots that one `write` call fills.
 const SLOTS_PER_WRITE: u64 = 4;
-/// Written slots that the verification reads.
+/// The number of written slots that verification samples.
 const SLOTS_CHECKED: usize = 200;
-/// Tokens that each sender gets: enough for any run.
+/// The token balance of each sender, which is enough for any run.
 const TOKENS: u64 = 1 << 40;
 
 /// A kind of load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Workload {
-    /// One wei to one of as many recipients as there are senders.
+    /// Transfers of one wei, to as many recipients as there are senders.
     Transfers,
-    /// One unit of an ERC-20 token to one of as many recipients.
+    /// Transfers of one unit of an ERC-20 token, to as many recipients as there are senders.
     Erc20,
-    /// Four slots that were never written.
+    /// Transactions that each write four previously unused storage slots.
     FreshSlots,
-    /// `eth_getBalance` and `eth_call`, alternating. Nothing is sent.
+    /// Alternating `eth_getBalance` and `eth_call` requests. Read-only.
     Reads,
-    /// `debug_traceTransaction` with `callTracer`, of token transfers. Nothing is sent.
+    /// `debug_traceTransaction` requests with `callTracer` for token transfers. Read-only.
     Traces,
 }
 
 impl Workload {
-    /// As the tables name it.
+    /// Returns the name used in result tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::Transfers => "transfers",
@@ -52,12 +52,12 @@ impl Workload {
         }
     }
 
-    /// Whether it only asks.
-    pub(crate) fn only_asks(self) -> bool {
+    /// Returns whether the workload sends no transactions in its measured phase.
+    pub(crate) fn is_read_only(self) -> bool {
         matches!(self, Self::Reads | Self::Traces)
     }
 
-    /// Gas limit of one transaction.
+    /// Returns the gas limit of one transaction.
     pub(crate) fn gas(self) -> u64 {
         match self {
             Self::Transfers => 21_000,
@@ -67,29 +67,29 @@ impl Workload {
     }
 }
 
-/// A workload ready to run against one node.
-pub(crate) struct Prepared {
+/// A workload that has been set up on a node.
+pub(crate) struct PreparedWorkload {
     workload: Workload,
     contract: Address,
     recipients: Vec<Address>,
-    /// Of each recipient before the run.
+    /// The balance of each recipient before the run.
     before: Vec<U256>,
-    /// What each recipient must have got.
+    /// The amount that each recipient is expected to receive.
     expected: Vec<u64>,
-    /// Keys of the slots that some transactions write.
+    /// The first slot of each sampled `write` call.
     slots: Vec<U256>,
-    /// Token transfers of the set-up.
+    /// The hashes of the token transfers made during setup.
     transfers: Vec<B256>,
 }
 
-impl Prepared {
-    /// Deploys what the workload needs and gives the senders their tokens.
+impl PreparedWorkload {
+    /// Deploys the workload's contract and distributes tokens to the senders.
     pub(crate) fn new(
         workload: Workload,
-        chain: &mut Chain,
+        chain: &mut NodeClient,
         owner: &mut Wallet,
         senders: &[Wallet],
-        terms: &Terms,
+        tx_params: &TransactionParams,
     ) -> Result<Self, LoadError> {
         let recipients: Vec<_> = (0..senders.len() as u64).map(recipient).collect();
         let mut transfers = Vec::new();
@@ -98,13 +98,13 @@ impl Prepared {
             Workload::Erc20 | Workload::Reads | Workload::Traces => {
                 let mut code = bytecode(TOKEN_CODE)?;
                 code.extend(U256::from(u128::MAX).to_be_bytes::<32>());
-                let token = chain.deploy(owner, terms, code)?;
-                let gifts = senders.iter().map(|sender| transfer(token, sender.address, TOKENS));
-                let gifts = gifts.map(|call| owner.sign(terms, call)).collect::<Result<Vec<_>, _>>()?;
-                transfers = chain.include(&gifts)?.iter().map(|receipt| receipt.transaction_hash).collect();
+                let token = chain.deploy(owner, tx_params, code)?;
+                let grants = senders.iter().map(|sender| transfer(token, sender.address, TOKENS));
+                let grants = grants.map(|call| owner.sign(tx_params, call)).collect::<Result<Vec<_>, _>>()?;
+                transfers = chain.include(&grants)?.iter().map(|receipt| receipt.transaction_hash).collect();
                 token
             }
-            Workload::FreshSlots => chain.deploy(owner, terms, bytecode(FRESH_SLOTS_CODE)?)?,
+            Workload::FreshSlots => chain.deploy(owner, tx_params, bytecode(FRESH_SLOTS_CODE)?)?,
         };
         let expected = vec![0; recipients.len()];
         let mut prepared =
@@ -113,18 +113,18 @@ impl Prepared {
         Ok(prepared)
     }
 
-    /// Signs `count` transactions of each sender; those of one sender in nonce order.
+    /// Signs `count` transactions per sender, in nonce order.
     pub(crate) fn sign(
         &mut self,
         senders: &mut [Wallet],
         count: u64,
-        terms: &Terms,
-    ) -> Result<Vec<Vec<Signed>>, LoadError> {
+        tx_params: &TransactionParams,
+    ) -> Result<Vec<Vec<SignedTransaction>>, LoadError> {
         let recipients = self.recipients.len() as u64;
-        let target = |sender: u64, turn: u64| (sender.wrapping_mul(7).wrapping_add(turn) % recipients) as usize;
+        let target = |sender: u64, round: u64| (sender.wrapping_mul(7).wrapping_add(round) % recipients) as usize;
         for sender in 0..senders.len() as u64 {
-            for turn in 0..count {
-                self.expected[target(sender, turn)] += 1;
+            for round in 0..count {
+                self.expected[target(sender, round)] += 1;
             }
         }
         let first_slot = |wallet: &Wallet, nonce: u64| {
@@ -133,51 +133,51 @@ impl Prepared {
         self.slots = senders.iter().map(|wallet| first_slot(wallet, wallet.nonce)).take(SLOTS_CHECKED).collect();
         let this = &*self;
         let sign_all = |(index, wallet): (usize, &mut Wallet)| {
-            let calls = (0..count).map(|turn| {
+            let calls = (0..count).map(|round| {
                 let call = match this.workload {
                     Workload::FreshSlots => call(this.contract, WRITE, &[first_slot(wallet, wallet.nonce)]),
                     Workload::Transfers => Call {
-                        to: TxKind::Call(this.recipients[target(index as u64, turn)]),
+                        to: TxKind::Call(this.recipients[target(index as u64, round)]),
                         value: U256::from(1),
                         gas: 0,
                         input: Bytes::new(),
                     },
                     Workload::Erc20 | Workload::Reads | Workload::Traces => {
-                        transfer(this.contract, this.recipients[target(index as u64, turn)], 1)
+                        transfer(this.contract, this.recipients[target(index as u64, round)], 1)
                     }
                 };
-                wallet.sign(terms, Call { gas: this.workload.gas(), ..call })
+                wallet.sign(tx_params, Call { gas: this.workload.gas(), ..call })
             });
             calls.collect()
         };
         senders.par_iter_mut().enumerate().map(sign_all).collect()
     }
 
-    /// Bodies of `count` questions in batches.
-    pub(crate) fn question_batches(&self, count: u64, batch: usize) -> Vec<Vec<u8>> {
-        let questions: Vec<_> = (0..count)
-            .map(|turn| {
+    /// Returns the bodies of the batches that contain `count` read requests.
+    pub(crate) fn read_batches(&self, count: u64, batch: usize) -> Vec<Vec<u8>> {
+        let requests: Vec<_> = (0..count)
+            .map(|round| {
                 if self.workload == Workload::Traces {
-                    let hash = self.transfers[turn as usize % self.transfers.len()];
+                    let hash = self.transfers[round as usize % self.transfers.len()];
                     let params = serde_json::json!([hash, { "tracer": "callTracer" }]);
                     let method = "debug_traceTransaction";
-                    return serde_json::json!({ "jsonrpc": "2.0", "id": turn, "method": method, "params": params });
+                    return serde_json::json!({ "jsonrpc": "2.0", "id": round, "method": method, "params": params });
                 }
-                let address = self.recipients[turn as usize % self.recipients.len()];
-                let (method, params) = if turn % 2 == 0 {
+                let address = self.recipients[round as usize % self.recipients.len()];
+                let (method, params) = if round % 2 == 0 {
                     ("eth_getBalance", serde_json::json!([address, "latest"]))
                 } else {
                     let Call { input, .. } = call(self.contract, BALANCE_OF, &[address.into_word().into()]);
                     ("eth_call", serde_json::json!([{ "to": self.contract, "data": input }, "latest"]))
                 };
-                serde_json::json!({ "jsonrpc": "2.0", "id": turn, "method": method, "params": params })
+                serde_json::json!({ "jsonrpc": "2.0", "id": round, "method": method, "params": params })
             })
             .collect();
-        questions.chunks(batch).map(|some| serde_json::json!(some).to_string().into_bytes()).collect()
+        requests.chunks(batch).map(|batch| serde_json::json!(batch).to_string().into_bytes()).collect()
     }
 
-    /// Checks that everybody got what was sent to them.
-    pub(crate) fn verify(&self, chain: &mut Chain) -> Result<(), LoadError> {
+    /// Checks that every recipient received the expected amount, or that the sampled slots were written.
+    pub(crate) fn verify(&self, chain: &mut NodeClient) -> Result<(), LoadError> {
         if self.workload == Workload::FreshSlots {
             return self.verify_slots(chain);
         }
@@ -185,38 +185,39 @@ impl Prepared {
         for (index, recipient) in self.recipients.iter().enumerate() {
             let want = self.before[index] + U256::from(self.expected[index]);
             if after[index] != want {
-                let reason = format!("balance of {recipient} is {}, not {want}", after[index]);
+                let reason = format!("balance of {recipient} is {}, expected {want}", after[index]);
                 return Err(LoadError::Verification { reason });
             }
         }
         Ok(())
     }
 
-    fn verify_slots(&self, chain: &mut Chain) -> Result<(), LoadError> {
+    fn verify_slots(&self, chain: &mut NodeClient) -> Result<(), LoadError> {
         let last = U256::from(SLOTS_PER_WRITE - 1);
         let inputs: Vec<_> = self.slots.iter().map(|first| call(self.contract, SLOTS, &[first + last]).input).collect();
         for (first, value) in self.slots.iter().zip(chain.words(self.contract, &inputs)?) {
             if value != first + last + U256::from(1) {
-                let reason = format!("slot {} is {value}", first + last);
+                let reason = format!("slot {} has the unexpected value {value}", first + last);
                 return Err(LoadError::Verification { reason });
             }
         }
         Ok(())
     }
 
-    fn balances(&self, chain: &mut Chain) -> Result<Vec<U256>, LoadError> {
+    fn balances(&self, chain: &mut NodeClient) -> Result<Vec<U256>, LoadError> {
         match self.workload {
             Workload::Transfers => chain.balances(&self.recipients),
             Workload::Erc20 | Workload::Reads | Workload::Traces => {
-                let of = |address: &Address| call(self.contract, BALANCE_OF, &[address.into_word().into()]).input;
-                chain.words(self.contract, &self.recipients.iter().map(of).collect::<Vec<_>>())
+                let balance_call =
+                    |address: &Address| call(self.contract, BALANCE_OF, &[address.into_word().into()]).input;
+                chain.words(self.contract, &self.recipients.iter().map(balance_call).collect::<Vec<_>>())
             }
             Workload::FreshSlots => Ok(Vec::new()),
         }
     }
 }
 
-/// An address that has no key anybody knows.
+/// Returns an address whose private key is unknown.
 fn recipient(index: u64) -> Address {
     Address::from_word(keccak256([b"load recipient".as_slice(), &index.to_be_bytes()].concat()))
 }

@@ -1,61 +1,65 @@
-//! Which bytes of a file survive: those of the last sync, plus some of the writes after it.
-use super::events::Event;
+//! Determines the contents of a file after a power loss: the synced bytes plus some of the later writes.
+use super::events::FileEvent;
 use rand::{Rng, RngCore, rngs::StdRng};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bytes that reach the disk together.
+/// The number of bytes that reach the disk atomically.
 const PAGE: usize = 4096;
 
-/// A change of one file that was not synced, with the bytes that it wrote.
+/// An unsynced change to a file.
 #[derive(Debug, Clone)]
 enum Unsynced {
     Write { offset: usize, bytes: Vec<u8> },
     Resize { to: usize },
 }
 
-/// The bytes of file `inode` after a power loss; `None` if all of it was durable. `current` are its bytes now,
-/// `start_size` is its size at the start of the run. Second: what happened, for people.
+/// Returns the contents of file `inode` after a power loss, with a description of the corruption. Returns `None` if the
+/// whole file was durable.
+///
+/// `current` is the file's present content, and `start_size` is its size at the start of the run.
 pub(super) fn surviving_bytes(
     inode: u64,
     current: Vec<u8>,
     start_size: u64,
-    events: &[Event],
+    events: &[FileEvent],
     rng: &mut StdRng,
 ) -> Option<(Vec<u8>, String)> {
-    let (durable, changes) = take_back(inode, current.clone(), start_size, events);
+    let (durable, changes) = undo_unsynced(inode, current.clone(), start_size, events);
     if changes.is_empty() {
         return None;
     }
     let resized = changes.iter().any(|change| matches!(change, Unsynced::Resize { .. }));
-    let (bytes, how) = match rng.random_range(0..10) {
+    let (bytes, description) = match rng.random_range(0..10) {
         0 | 1 => (durable.clone(), "all unsynced changes lost".to_owned()),
         2 => (current.clone(), "all unsynced changes kept".to_owned()),
         3..=5 if !resized => (pages(&durable, &changes, current.len(), rng), "single pages kept".to_owned()),
         _ => prefix(&durable, &changes, current.len(), rng),
     };
-    let how = format!("{how} ({} synced, {} written, {} after the loss)", durable.len(), current.len(), bytes.len());
-    Some((bytes, how))
+    let description =
+        format!("{description} ({} synced, {} written, {} after the loss)", durable.len(), current.len(), bytes.len());
+    Some((bytes, description))
 }
 
-/// Undoes everything after the last sync: the durable bytes, and the changes in order.
-fn take_back(inode: u64, mut bytes: Vec<u8>, start_size: u64, events: &[Event]) -> (Vec<u8>, Vec<Unsynced>) {
+/// Undoes all changes after the last completed sync. Returns the durable bytes and the undone changes in their original
+/// order.
+fn undo_unsynced(inode: u64, mut bytes: Vec<u8>, start_size: u64, events: &[FileEvent]) -> (Vec<u8>, Vec<Unsynced>) {
     let ended: BTreeSet<u64> =
-        events.iter().filter_map(|e| if let Event::SyncEnd { token } = e { Some(*token) } else { None }).collect();
+        events.iter().filter_map(|e| if let FileEvent::SyncEnd { token } = e { Some(*token) } else { None }).collect();
     let last_sync = events.iter().rposition(
-        |event| matches!(event, Event::SyncBegin { inode: i, token, .. } if *i == inode && ended.contains(token)),
+        |event| matches!(event, FileEvent::SyncBegin { inode: i, token, .. } if *i == inode && ended.contains(token)),
     );
     let mut known_size = start_size;
     for event in events {
         match event {
-            Event::Write { inode: i, offset, length, .. } if *i == inode => {
+            FileEvent::Write { inode: i, offset, length, .. } if *i == inode => {
                 known_size = known_size.max(offset + length)
             }
-            Event::Resize { inode: i, to, .. } if *i == inode => known_size = *to,
+            FileEvent::Resize { inode: i, to, .. } if *i == inode => known_size = *to,
             _ => {}
         }
     }
     let mut changes = Vec::new();
-    // Bytes that no record tells of were written by a way that the shim does not see: never synced.
+    // Bytes without a record were written through a call that the shim does not intercept. Treat them as unsynced.
     let known_size = known_size as usize;
     if bytes.len() > known_size {
         changes.push(Unsynced::Write { offset: known_size, bytes: bytes.split_off(known_size) });
@@ -63,19 +67,19 @@ fn take_back(inode: u64, mut bytes: Vec<u8>, start_size: u64, events: &[Event]) 
     let after = last_sync.map_or(0, |at| at + 1);
     for event in events[after..].iter().rev() {
         match event {
-            Event::Write { inode: i, offset, length, size, old } if *i == inode => {
+            FileEvent::Write { inode: i, offset, length, size, old } if *i == inode => {
                 let (from, to) = (*offset as usize, (*offset + *length) as usize);
-                // A write that the kill prevented left nothing.
+                // The kill may have prevented the write, in which case there are no bytes.
                 let written = bytes.get(from.min(bytes.len())..to.min(bytes.len())).unwrap_or_default().to_vec();
                 changes.push(Unsynced::Write { offset: from, bytes: written });
-                if let Some(place) = bytes.get_mut(from..from + old.len()) {
-                    place.copy_from_slice(old);
+                if let Some(range) = bytes.get_mut(from..from + old.len()) {
+                    range.copy_from_slice(old);
                 }
                 bytes.truncate(*size as usize);
             }
-            Event::Resize { inode: i, from, to, cut } if *i == inode => {
+            FileEvent::Resize { inode: i, from, to, cut } if *i == inode => {
                 changes.push(Unsynced::Resize { to: *to as usize });
-                // A cut that the kill prevented is undone already.
+                // If the kill prevented a truncation, there is nothing to undo.
                 if cut.is_empty() || bytes.len() == *to as usize {
                     bytes.truncate(*to as usize);
                     bytes.extend(cut);
@@ -97,20 +101,21 @@ fn write(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     file[offset..offset + bytes.len()].copy_from_slice(bytes);
 }
 
-/// The changes up to some byte of them; behind it nothing, zeros, or garbage to the end of the page.
+/// Applies the changes up to a random byte. The torn write is followed by nothing, by zeros, or by garbage to the end
+/// of the page.
 fn prefix(durable: &[u8], changes: &[Unsynced], full_size: usize, rng: &mut StdRng) -> (Vec<u8>, String) {
     let total: usize = changes.iter().map(weight).sum();
-    let mut left = rng.random_range(0..=total);
+    let mut remaining = rng.random_range(0..=total);
     let mut file = durable.to_vec();
     for change in changes {
-        let part = weight(change).min(left);
+        let part = weight(change).min(remaining);
         match change {
             Unsynced::Write { offset, bytes } => write(&mut file, *offset, &bytes[..part]),
             Unsynced::Resize { to } if part > 0 => file.resize(*to, 0),
             Unsynced::Resize { .. } => {}
         }
-        left -= part;
-        if left == 0 {
+        remaining -= part;
+        if remaining == 0 {
             break;
         }
     }
@@ -138,7 +143,7 @@ fn weight(change: &Unsynced) -> usize {
     }
 }
 
-/// Each page as it was after some of the changes; the size as it was after some.
+/// Applies a random prefix of the changes to each page independently, and another one to the file size.
 fn pages(durable: &[u8], changes: &[Unsynced], full_size: usize, rng: &mut StdRng) -> Vec<u8> {
     let mut cutoff: BTreeMap<usize, usize> = BTreeMap::new();
     let mut file = durable.to_vec();
@@ -158,7 +163,7 @@ fn pages(durable: &[u8], changes: &[Unsynced], full_size: usize, rng: &mut StdRn
             });
             if index < keep {
                 write(&mut file, at, &bytes[at - offset..end - offset]);
-                // A page that is there is inside the file.
+                // The file must be long enough to contain every surviving page.
                 size = size.max(end);
             }
             at = end;
@@ -176,8 +181,8 @@ mod tests {
     use super::*;
     use rand::SeedableRng;
 
-    /// What `seeds` power losses leave of a file that holds `current` now.
-    fn outcomes(current: &[u8], start_size: u64, events: &[Event]) -> Vec<Vec<u8>> {
+    /// Returns the file contents after each of 500 seeded power losses.
+    fn outcomes(current: &[u8], start_size: u64, events: &[FileEvent]) -> Vec<Vec<u8>> {
         (0..500)
             .map(|seed| {
                 let rng = &mut StdRng::seed_from_u64(seed);
@@ -186,23 +191,23 @@ mod tests {
             .collect()
     }
 
-    fn append(offset: u64, length: u64) -> Event {
-        Event::Write { inode: 7, offset, length, size: offset, old: Vec::new() }
+    fn append(offset: u64, length: u64) -> FileEvent {
+        FileEvent::Write { inode: 7, offset, length, size: offset, old: Vec::new() }
     }
 
-    fn sync(token: u64) -> [Event; 2] {
-        [Event::SyncBegin { inode: 7, token, folder: None }, Event::SyncEnd { token }]
+    fn sync(token: u64) -> [FileEvent; 2] {
+        [FileEvent::SyncBegin { inode: 7, token, dir: None }, FileEvent::SyncEnd { token }]
     }
 
     #[test]
-    fn a_synced_file_is_untouched() {
+    fn synced_file_is_unchanged() {
         let mut events = vec![append(0, 3)];
         events.extend(sync(1));
         assert!(outcomes(b"abc", 0, &events).iter().all(|bytes| bytes == b"abc"));
     }
 
     #[test]
-    fn the_synced_part_always_survives_and_the_tail_does_not() {
+    fn synced_prefix_survives_and_unsynced_tail_may_be_lost() {
         let mut events = vec![append(0, 4)];
         events.extend(sync(1));
         events.push(append(4, 6000));
@@ -216,8 +221,8 @@ mod tests {
     }
 
     #[test]
-    fn overwritten_bytes_come_back() {
-        let mut events = vec![Event::Write { inode: 7, offset: 1, length: 2, size: 4, old: b"bc".to_vec() }];
+    fn unsynced_overwrite_may_be_undone() {
+        let mut events = vec![FileEvent::Write { inode: 7, offset: 1, length: 2, size: 4, old: b"bc".to_vec() }];
         let found = outcomes(b"aXXd", 4, &events);
         assert!(found.iter().any(|bytes| bytes == b"abcd"));
         assert!(found.iter().any(|bytes| bytes == b"aXXd"));
@@ -227,21 +232,21 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_only_what_was_written_before_it_began() {
+    fn sync_covers_only_writes_before_its_start() {
         let events = [sync(1)[0].clone(), append(0, 3), sync(1)[1].clone()];
         assert!(outcomes(b"abc", 0, &events).iter().any(Vec::is_empty));
     }
 
     #[test]
-    fn a_truncation_that_was_not_synced_is_undone() {
-        let events = [Event::Resize { inode: 7, from: 4, to: 1, cut: b"bcd".to_vec() }];
+    fn unsynced_truncation_may_be_undone() {
+        let events = [FileEvent::Resize { inode: 7, from: 4, to: 1, cut: b"bcd".to_vec() }];
         let found = outcomes(b"a", 4, &events);
         assert!(found.iter().any(|bytes| bytes == b"abcd"));
         assert!(found.iter().any(|bytes| bytes == b"a"));
     }
 
     #[test]
-    fn bytes_that_no_record_tells_of_are_never_safe() {
+    fn unrecorded_bytes_are_treated_as_unsynced() {
         let events = sync(1);
         assert!(outcomes(b"abcdef", 3, &events).iter().any(|bytes| bytes == b"abc"));
     }

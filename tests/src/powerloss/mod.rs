@@ -1,27 +1,28 @@
-//! Power loss without a power switch.
+//! Simulates a power loss for a real process.
 //!
 //! ```text
 //!   node ──► shim.c (preloaded) ──► file system
-//!                │ every write, size, name and sync, in order
+//!                │ every write, resize, rename and sync, in order
 //!                ▼
-//!             events ──► Names  (which names survived)       ─┐
-//!                   └──► Content (which bytes survived)      ─┴─► the folder as a disk could have kept it
+//!             events ──► names   (surviving directory entries) ─┐
+//!                   └──► content (surviving bytes)             ─┴─► the directory after the power loss
 //! ```
 //!
-//! The node is killed, which leaves everything that it wrote; then [`lose_power`] takes back what was not yet synced, by a
-//! choice that follows from a seed:
-//! - **Bytes** since a file's last sync are lost, kept, cut at any byte (with nothing, zeros or garbage behind), or kept
-//!   page by page in any order. Overwritten bytes come back.
-//! - **Names** (creation, rename, removal) since their folder's last sync are undone: as POSIX allows it, each for
-//!   itself, or as a journaling file system does it, from some point on.
+//! Killing the node leaves all of its writes in place. [`lose_power`] then undoes a seeded random selection of the
+//! unsynced changes:
 //!
-//! What a sync covers: the changes recorded before it began, if it had ended when the process died. It does not cover the
-//! drive's own cache: a drive that lies about flushes is out of reach of any program.
+//! - **Bytes** written since a file's last sync are lost, kept, torn at any byte (followed by nothing, zeros or
+//!   garbage), or kept page by page in any order. Overwritten bytes can reappear.
+//! - **Directory entries** created, renamed or removed since their directory's last sync are undone. This happens
+//!   either independently, as POSIX allows, or from some point onward, as in a journaling file system.
+//!
+//! A sync covers the changes recorded before its start, provided that it completed before the process died. The drive's
+//! own cache is not modeled, because no program can defend against a drive that ignores flushes.
 mod content;
-mod damage;
+mod corruption;
 mod events;
 mod names;
 mod shim;
 
-pub use damage::{Damage, Watch, lose_power};
+pub use corruption::{FileRecording, PowerLossEffects, lose_power};
 pub use shim::{Shim, build_shim};

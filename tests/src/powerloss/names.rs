@@ -1,66 +1,66 @@
-//! Which names survive: the folder tree as of the last syncs, plus some of the changes after them.
-use super::events::Event;
+//! Determines the directory tree after a power loss: the synced entries plus some of the later changes.
+use super::events::FileEvent;
 use rand::{Rng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
-/// What a name stands for.
+/// The target of a directory entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entry {
-    /// A folder.
-    Folder,
-    /// The file with this inode.
+pub(super) enum TreeEntry {
+    /// A directory.
+    Directory,
+    /// The file with this inode number.
     File(u64),
 }
 
-/// Names below the watched folder, that folder included.
-pub(super) type Tree = BTreeMap<PathBuf, Entry>;
+/// The entries under the watched directory, including the directory itself.
+pub(super) type DirectoryTree = BTreeMap<PathBuf, TreeEntry>;
 
-/// How names that were not synced get lost. Both happen: the first is all that POSIX promises, the second is what
-/// journaling file systems do, whose every sync also carries the changes before it.
+/// The model by which unsynced directory changes are lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameLoss {
-    /// Each change for itself, unless it builds on a lost one.
+    /// Each change is lost independently, along with the changes that depend on it. POSIX guarantees no more than this.
     Independent,
-    /// All from some point on; any sync of anything makes the changes before it durable.
+    /// All changes after some point are lost, and any sync makes all earlier changes durable. Journaling file systems
+    /// behave this way.
     Journaled,
 }
 
-/// One change of names.
+/// An atomic change to directory entries.
 #[derive(Debug, Clone)]
-struct Change {
-    /// Position in the event stream.
+struct EntryChange {
+    /// The index in the event stream.
     at: usize,
-    /// New meaning of each name; `None`: gone.
-    names: Vec<(PathBuf, Option<Entry>)>,
+    /// The new target of each path, or `None` if the path was removed.
+    names: Vec<(PathBuf, Option<TreeEntry>)>,
 }
 
-impl Change {
-    /// Folder whose sync makes it durable.
-    fn folder(&self) -> Option<&Path> {
+impl EntryChange {
+    /// Returns the directory whose sync makes this change durable.
+    fn dir(&self) -> Option<&Path> {
         self.names.last().and_then(|(path, _)| path.parent())
     }
 }
 
-/// The tree after a power loss. `before` is the tree at the start of the run, all of it durable. Adds a line to `told` for
-/// each change that was undone.
+/// Returns the tree after a power loss. `before` is the durable tree at the start of the run. Appends a line to `log`
+/// for each undone change.
 pub(super) fn surviving_names(
-    before: &Tree,
-    events: &[Event],
+    before: &DirectoryTree,
+    events: &[FileEvent],
     loss: NameLoss,
     rng: &mut StdRng,
-    told: &mut Vec<String>,
-) -> Tree {
+    log: &mut Vec<String>,
+) -> DirectoryTree {
     let changes = changes(events);
-    let syncs = ended_syncs(events);
-    let durable = |change: &Change| {
-        syncs.iter().any(|(begin, folder)| {
+    let syncs = completed_syncs(events);
+    let durable = |change: &EntryChange| {
+        syncs.iter().any(|(begin, dir)| {
             change.at < *begin
                 && match loss {
                     NameLoss::Journaled => true,
-                    NameLoss::Independent => folder.as_deref().is_some_and(|f| change.folder() == Some(f)),
+                    NameLoss::Independent => dir.as_deref().is_some_and(|f| change.dir() == Some(f)),
                 }
         })
     };
@@ -71,7 +71,7 @@ pub(super) fn surviving_names(
     let mut tree = before.clone();
     for (index, change) in changes.iter().enumerate() {
         if undone.contains(&index) {
-            told.push(format!("undone: {}", describe(change)));
+            log.push(format!("undone: {}", describe(change)));
             continue;
         }
         for (path, entry) in &change.names {
@@ -84,50 +84,58 @@ pub(super) fn surviving_names(
     remove_orphans(tree)
 }
 
-fn describe(change: &Change) -> String {
+fn describe(change: &EntryChange) -> String {
     let names = change.names.iter().map(|(path, entry)| match entry {
-        Some(Entry::Folder) => format!("folder {}", path.display()),
-        Some(Entry::File(inode)) => format!("{} = file {inode}", path.display()),
-        None => format!("{} gone", path.display()),
+        Some(TreeEntry::Directory) => format!("directory {}", path.display()),
+        Some(TreeEntry::File(inode)) => format!("{} = file {inode}", path.display()),
+        None => format!("{} removed", path.display()),
     });
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn changes(events: &[Event]) -> Vec<Change> {
-    let one = |event: &Event| -> Option<Vec<(PathBuf, Option<Entry>)>> {
+fn changes(events: &[FileEvent]) -> Vec<EntryChange> {
+    let changed_entries = |event: &FileEvent| -> Option<Vec<(PathBuf, Option<TreeEntry>)>> {
         Some(match event {
-            Event::Create { inode, path } | Event::Link { inode, to: path } => {
-                vec![(path.clone(), Some(Entry::File(*inode)))]
+            FileEvent::Create { inode, path } | FileEvent::Link { inode, to: path } => {
+                vec![(path.clone(), Some(TreeEntry::File(*inode)))]
             }
-            Event::Rename { inode, from, to } => {
-                vec![(from.clone(), None), (to.clone(), Some(Entry::File(*inode)))]
+            FileEvent::Rename { inode, from, to } => {
+                vec![(from.clone(), None), (to.clone(), Some(TreeEntry::File(*inode)))]
             }
-            Event::Unlink { path } | Event::RemoveFolder { path } => vec![(path.clone(), None)],
-            Event::MakeFolder { path } => vec![(path.clone(), Some(Entry::Folder))],
+            FileEvent::Unlink { path } | FileEvent::RemoveDirectory { path } => vec![(path.clone(), None)],
+            FileEvent::MakeDirectory { path } => vec![(path.clone(), Some(TreeEntry::Directory))],
             _ => return None,
         })
     };
-    events.iter().enumerate().filter_map(|(at, event)| Some(Change { at, names: one(event)? })).collect()
+    events
+        .iter()
+        .enumerate()
+        .filter_map(|(at, event)| Some(EntryChange { at, names: changed_entries(event)? }))
+        .collect()
 }
 
-/// Position of the beginning, and the folder if it is one, of each sync that ended.
-fn ended_syncs(events: &[Event]) -> Vec<(usize, Option<PathBuf>)> {
+/// Returns the start index of each completed sync, with the path if it synced a directory.
+fn completed_syncs(events: &[FileEvent]) -> Vec<(usize, Option<PathBuf>)> {
     let ended: BTreeSet<u64> =
-        events.iter().filter_map(|e| if let Event::SyncEnd { token } = e { Some(*token) } else { None }).collect();
-    let begun = events.iter().enumerate().filter_map(|(at, event)| match event {
-        Event::SyncBegin { token, folder, .. } if ended.contains(token) => Some((at, folder.clone())),
+        events.iter().filter_map(|e| if let FileEvent::SyncEnd { token } = e { Some(*token) } else { None }).collect();
+    let starts = events.iter().enumerate().filter_map(|(at, event)| match event {
+        FileEvent::SyncBegin { token, dir, .. } if ended.contains(token) => Some((at, dir.clone())),
         _ => None,
     });
-    begun.collect()
+    starts.collect()
 }
 
-fn undo_from_some_point(changes: &[Change], durable: impl Fn(&Change) -> bool, rng: &mut StdRng) -> BTreeSet<usize> {
+fn undo_from_some_point(
+    changes: &[EntryChange],
+    durable: impl Fn(&EntryChange) -> bool,
+    rng: &mut StdRng,
+) -> BTreeSet<usize> {
     let first = changes.iter().rposition(durable).map_or(0, |last| last + 1);
     (rng.random_range(first..=changes.len())..changes.len()).collect()
 }
 
-fn undo_some(changes: &[Change], durable: impl Fn(&Change) -> bool, rng: &mut StdRng) -> BTreeSet<usize> {
-    // A durable change of a name proves the earlier changes of that name.
+fn undo_some(changes: &[EntryChange], durable: impl Fn(&EntryChange) -> bool, rng: &mut StdRng) -> BTreeSet<usize> {
+    // A durable change to a path implies that the earlier changes to that path are durable too.
     let mut proven: BTreeMap<&Path, usize> = BTreeMap::new();
     for change in changes.iter().filter(|change| durable(change)) {
         proven.extend(change.names.iter().map(|(path, _)| (path.as_path(), change.at)));
@@ -147,13 +155,13 @@ fn undo_some(changes: &[Change], durable: impl Fn(&Change) -> bool, rng: &mut St
     undone
 }
 
-/// Nothing is left in folders that are gone.
-fn remove_orphans(mut tree: Tree) -> Tree {
+/// Removes the entries whose parent directory no longer exists.
+fn remove_orphans(mut tree: DirectoryTree) -> DirectoryTree {
     let Some(root) = tree.keys().next().cloned() else { return tree };
     loop {
-        let orphan = tree
-            .keys()
-            .find(|path| **path != root && path.parent().and_then(|parent| tree.get(parent)) != Some(&Entry::Folder));
+        let orphan = tree.keys().find(|path| {
+            **path != root && path.parent().and_then(|parent| tree.get(parent)) != Some(&TreeEntry::Directory)
+        });
         let Some(orphan) = orphan.cloned() else { return tree };
         tree.remove(&orphan);
     }
@@ -168,30 +176,30 @@ mod tests {
         Path::new("/d").join(name)
     }
 
-    fn sync(token: u64, folder: Option<&str>) -> [Event; 2] {
-        [Event::SyncBegin { inode: 1, token, folder: folder.map(PathBuf::from) }, Event::SyncEnd { token }]
+    fn sync(token: u64, dir: Option<&str>) -> [FileEvent; 2] {
+        [FileEvent::SyncBegin { inode: 1, token, dir: dir.map(PathBuf::from) }, FileEvent::SyncEnd { token }]
     }
 
-    /// All trees that a few hundred seeds give.
-    fn trees(before: &Tree, events: &[Event], loss: NameLoss) -> Vec<Tree> {
+    /// Returns the surviving tree for each of 300 seeds.
+    fn trees(before: &DirectoryTree, events: &[FileEvent], loss: NameLoss) -> Vec<DirectoryTree> {
         (0..300)
             .map(|seed| surviving_names(before, events, loss, &mut StdRng::seed_from_u64(seed), &mut Vec::new()))
             .collect()
     }
 
-    fn start() -> Tree {
-        Tree::from([(PathBuf::from("/d"), Entry::Folder), (path("CURRENT"), Entry::File(1))])
+    fn start() -> DirectoryTree {
+        DirectoryTree::from([(PathBuf::from("/d"), TreeEntry::Directory), (path("CURRENT"), TreeEntry::File(1))])
     }
 
-    fn replaced() -> Vec<Event> {
+    fn replaced() -> Vec<FileEvent> {
         vec![
-            Event::Create { inode: 2, path: path("tmp") },
-            Event::Rename { inode: 2, from: path("tmp"), to: path("CURRENT") },
+            FileEvent::Create { inode: 2, path: path("tmp") },
+            FileEvent::Rename { inode: 2, from: path("tmp"), to: path("CURRENT") },
         ]
     }
 
     #[test]
-    fn an_unsynced_rename_leaves_the_old_or_the_new_file_and_both_happen() {
+    fn unsynced_rename_leaves_either_old_or_new_file() {
         for loss in [NameLoss::Independent, NameLoss::Journaled] {
             let found: BTreeSet<_> =
                 trees(&start(), &replaced(), loss).iter().map(|tree| format!("{:?}", tree[&path("CURRENT")])).collect();
@@ -200,41 +208,43 @@ mod tests {
     }
 
     #[test]
-    fn a_synced_rename_stays() {
+    fn synced_rename_survives() {
         let mut events = replaced();
         events.extend(sync(1, Some("/d")));
         for loss in [NameLoss::Independent, NameLoss::Journaled] {
             for tree in trees(&start(), &events, loss) {
-                assert_eq!(tree[&path("CURRENT")], Entry::File(2));
+                assert_eq!(tree[&path("CURRENT")], TreeEntry::File(2));
                 assert!(!tree.contains_key(&path("tmp")));
             }
         }
     }
 
     #[test]
-    fn a_sync_of_a_file_saves_its_name_only_in_a_journaling_file_system() {
-        let mut events = vec![Event::Create { inode: 2, path: path("new") }];
+    fn file_sync_persists_entry_only_with_journaling() {
+        let mut events = vec![FileEvent::Create { inode: 2, path: path("new") }];
         events.extend(sync(1, None));
         assert!(trees(&start(), &events, NameLoss::Journaled).iter().all(|tree| tree.contains_key(&path("new"))));
         assert!(trees(&start(), &events, NameLoss::Independent).iter().any(|tree| !tree.contains_key(&path("new"))));
     }
 
     #[test]
-    fn a_sync_that_had_not_ended_saves_nothing() {
+    fn incomplete_sync_persists_nothing() {
         let mut events = replaced();
         events.push(sync(1, Some("/d"))[0].clone());
         assert!(
-            trees(&start(), &events, NameLoss::Journaled).iter().any(|tree| tree[&path("CURRENT")] == Entry::File(1))
+            trees(&start(), &events, NameLoss::Journaled)
+                .iter()
+                .any(|tree| tree[&path("CURRENT")] == TreeEntry::File(1))
         );
     }
 
     #[test]
-    fn nothing_is_left_in_a_folder_that_is_gone() {
+    fn lost_directory_loses_its_entries() {
         let events = vec![
-            Event::MakeFolder { path: path("sub") },
-            Event::Create { inode: 3, path: path("sub/file") },
-            Event::SyncBegin { inode: 9, token: 1, folder: Some(path("sub")) },
-            Event::SyncEnd { token: 1 },
+            FileEvent::MakeDirectory { path: path("sub") },
+            FileEvent::Create { inode: 3, path: path("sub/file") },
+            FileEvent::SyncBegin { inode: 9, token: 1, dir: Some(path("sub")) },
+            FileEvent::SyncEnd { token: 1 },
         ];
         let found = trees(&start(), &events, NameLoss::Independent);
         assert!(found.iter().any(|tree| !tree.contains_key(&path("sub"))));

@@ -1,4 +1,4 @@
-//! Builds the library that is preloaded into the node.
+//! Builds the shim library that is preloaded into the node.
 use eyre::{Context, ensure};
 use std::{
     env,
@@ -6,25 +6,25 @@ use std::{
     process::Command,
 };
 
-/// The built library. Kept in a temporary folder until dropped.
+/// The compiled shim library, in a temporary directory that is deleted on drop.
 #[derive(Debug)]
 pub struct Shim {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Shim {
-    /// The library, for `LD_PRELOAD`.
+    /// Returns the path of the library, for use in `LD_PRELOAD`.
     pub fn path(&self) -> PathBuf {
-        self.folder.path().join("shim.so")
+        self.dir.path().join("shim.so")
     }
 }
 
-/// Compiles `tests/powerloss/shim.c` with the machine's C compiler.
+/// Compiles `tests/powerloss/shim.c` with the system C compiler.
 ///
 /// # Errors
-/// There is none, or it refuses the source.
+/// Returns an error if the compiler is missing or the compilation fails.
 pub fn build_shim() -> eyre::Result<Shim> {
-    let shim = Shim { folder: tempfile::tempdir()? };
+    let shim = Shim { dir: tempfile::tempdir()? };
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("powerloss/shim.c");
     let output = Command::new("cc")
         .args(["-O2", "-Wall", "-Wextra", "-Werror", "-fPIC", "-shared", "-o"])
@@ -32,7 +32,7 @@ pub fn build_shim() -> eyre::Result<Shim> {
         .arg(source)
         .args(["-ldl", "-lpthread"])
         .output()
-        .wrap_err("no C compiler `cc`")?;
+        .wrap_err("failed to run the C compiler `cc`")?;
     ensure!(output.status.success(), "cc: {}", String::from_utf8_lossy(&output.stderr));
     Ok(shim)
 }

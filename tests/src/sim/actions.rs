@@ -1,33 +1,33 @@
-//! What a process does with the actions of its machine, and with what comes in.
+//! Executes the actions of a node's consensus state machine, and handles its incoming packets and local events.
 use super::{
-    byzantine::{Another, Sent, wire},
-    coverage::Path,
+    byzantine::{Outgoing, SecondBlock, wire},
+    coverage::CoveragePoint,
     keys::VALIDATOR_KEYS,
-    node::{Crash, Node, peer_id},
+    node::{Crash, SimNode, peer_id},
     oracle::Invariant,
     schedule::{MILLISECOND, Micros, SECOND},
-    world::{Happening, Packet, World},
+    world::{Packet, SimEvent, World},
 };
 use crate::trace;
 use alloy_primitives::B256;
 use alloy_rlp::Encodable;
 use bytes::Bytes;
 use pervade_consensus::{
-    Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offence, Step,
+    Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offense, Step,
 };
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
 use pervade_node::ledger::Verdict;
 use pervade_storage::{ExecutedBlock, StateView};
 use std::{collections::VecDeque, time::Duration};
 
-/// Time that building or executing a block takes, at most, mostly.
+/// The maximum time to build or execute a block under normal conditions.
 const EXECUTION_MAX: Micros = 3 * MILLISECOND;
-/// A host that is busy with something else takes so much longer.
+/// The maximum time to build or execute a block on a stalled host.
 const STALL_MAX: Micros = 400 * MILLISECOND;
-/// Decisions of a thousand after which the state is written at once, not with a later one.
+/// The probability, per mille, that the state is written right after a decision rather than with a later one.
 const STATE_WRITTEN_PER_MILLE: u64 = 600;
 
-/// Offers nothing.
+/// An empty transaction source.
 struct NoTransactions;
 
 impl TransactionSource for NoTransactions {
@@ -35,30 +35,31 @@ impl TransactionSource for NoTransactions {
         None
     }
 
-    fn refuse(&mut self) {}
+    fn skip_sender(&mut self) {}
 }
 
-impl Node {
-    /// Does what the machine wants. Events that follow at once are put behind `events`.
+impl SimNode {
+    /// Executes an action of the state machine. Events that result immediately are appended to `events`.
     pub(super) fn act(&mut self, world: &mut World, action: Action, events: &mut VecDeque<Event>) {
         let Some(process) = &mut self.process else { return };
         match action {
             Action::Persist(persist) => {
                 let written = process.files.lock().persist(&persist);
                 if let Err(error) = written {
-                    self.disk_failed(world, Path::PowerLostInConsensusFiles, &error);
+                    self.disk_failed(world, CoveragePoint::PowerLostInConsensusFiles, &error);
                 }
             }
             Action::Verdict { .. } => {}
             Action::Publish { topic, bytes } => {
                 if wire::proposal(&bytes).is_some_and(|proposal| proposal.polka_round.is_some()) {
-                    world.coverage.hit(Path::ReproposedBlock);
+                    world.coverage.hit(CoveragePoint::ReproposedBlock);
                 }
                 if self.is_honest() {
                     world.oracle.published(&bytes);
-                    world.broadcast(self.place, &Packet::Gossip(topic, bytes));
+                    world.broadcast(self.node_id, &Packet::Gossip(topic, bytes));
                 } else {
-                    let sent = self.with_adversary(world, |adversary, tools| adversary.publish(tools, topic, bytes));
+                    let sent =
+                        self.with_adversary(world, |adversary, context| adversary.publish(context, topic, bytes));
                     self.send_all(world, sent.unwrap_or_default());
                 }
             }
@@ -72,137 +73,145 @@ impl Node {
             Action::SetAlarm { at_ms } => {
                 process.alarm_at_ms = Some(at_ms);
                 let delay = (at_ms * MILLISECOND).saturating_sub(world.schedule.now());
-                self.later(world, delay, Event::Alarm);
+                self.schedule_event(world, delay, Event::Alarm);
             }
             Action::SendRequest { id, peer, bytes } => {
-                if let Some(to) = place_of(&peer) {
-                    world.send(self.place, to, Packet::Request(self.run(), id, bytes));
+                if let Some(to) = node_id_of(&peer) {
+                    world.send(self.node_id, to, Packet::Request(self.run(), id, bytes));
                 }
             }
             Action::Respond { id, bytes } => self.respond(world, id, bytes),
             Action::LoadBlocks { id, from, count_max, bytes_max } => {
                 let blocks = self.load_blocks(from, count_max, bytes_max);
                 if !blocks.is_empty() {
-                    world.coverage.hit(Path::SyncServed);
+                    world.coverage.hit(CoveragePoint::SyncServed);
                 }
-                self.later(world, MILLISECOND, Event::BlocksLoaded { id, blocks });
+                self.schedule_event(world, MILLISECOND, Event::BlocksLoaded { id, blocks });
             }
-            Action::Report { peer, offence } => self.report(world, place_of(&peer), offence),
+            Action::Report { peer, offense } => self.report(world, node_id_of(&peer), offense),
             Action::StoreEquivocation(equivocation) => {
                 let storage = process.ledger.ledger().storage();
                 let stored = storage.add_equivocation(equivocation.height(), &equivocation.encoded());
-                world.coverage.hit(Path::EvidenceStored);
+                world.coverage.hit(CoveragePoint::EvidenceStored);
                 world.oracle.accused(&equivocation.validator());
                 if let Err(error) = stored {
-                    self.disk_failed(world, Path::PowerLostInStorage, &error);
+                    self.disk_failed(world, CoveragePoint::PowerLostInStorage, &error);
                 }
             }
             Action::Notice(notice) => self.notice(world, &notice),
         }
     }
 
-    /// A write or a sync failed: the process ends. If nobody took the power, it was its own fault.
-    pub(super) fn disk_failed(&mut self, world: &mut World, path: Path, error: &dyn std::fmt::Display) {
-        if self.is_doomed {
-            world.coverage.hit(path);
+    /// Crashes the process after a failed write or sync. The failure is a violation unless a power loss was injected.
+    pub(super) fn disk_failed(&mut self, world: &mut World, point: CoveragePoint, error: &dyn std::fmt::Display) {
+        if self.power_loss_due {
+            world.coverage.hit(point);
             self.crash(world, Crash::PowerLost);
             let delay = world.random.between(50, 2_000) * MILLISECOND;
-            world.schedule.after(delay, Happening::Start { node: self.place });
+            world.schedule.after(delay, SimEvent::Start { node: self.node_id });
         } else {
-            self.broken(world, format!("a working disk fails: {error}"));
+            self.fail(world, format!("I/O error without an injected fault: {error}"));
         }
     }
 
-    fn broken(&mut self, world: &mut World, reason: String) {
+    fn fail(&mut self, world: &mut World, reason: String) {
         if self.is_honest() {
-            world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {reason}", self.place));
+            world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {reason}", self.node_id));
         }
         self.crash(world, Crash::Killed);
-        world.schedule.after(SECOND, Happening::Start { node: self.place });
+        world.schedule.after(SECOND, SimEvent::Start { node: self.node_id });
     }
 
-    fn later(&self, world: &mut World, delay: Micros, event: Event) {
-        world.schedule.after(delay, Happening::Own { node: self.place, run: self.run(), event });
+    fn schedule_event(&self, world: &mut World, delay: Micros, event: Event) {
+        world.schedule.after(delay, SimEvent::Local { node: self.node_id, run: self.run(), event });
     }
 
     fn working_time(&self, world: &mut World) -> Micros {
-        if world.network.weather.stragglers > 0 && world.random.per_mille(30) {
+        if world.network.conditions.stragglers > 0 && world.random.per_mille(30) {
             return world.random.below(STALL_MAX);
         }
         world.random.between(EXECUTION_MAX / 10, EXECUTION_MAX)
     }
 
-    fn send_all(&self, world: &mut World, sent: Vec<Sent>) {
-        for Sent { to, topic, bytes } in sent {
+    fn send_all(&self, world: &mut World, sent: Vec<Outgoing>) {
+        for Outgoing { to, topic, bytes } in sent {
             let packet = Packet::Gossip(topic, bytes);
             match to {
-                Some(to) => world.send(self.place, to, packet),
-                None => world.broadcast(self.place, &packet),
+                Some(to) => world.send(self.node_id, to, packet),
+                None => world.broadcast(self.node_id, &packet),
             }
         }
     }
 
     fn build(&mut self, world: &mut World, height: u64, round: u32) {
         let unix_s = self.now(world.schedule.now()).unix_ms / 1_000;
-        let another = self.adversary.as_ref().and_then(|adversary| adversary.another_block());
+        let second_block = self.adversary.as_ref().and_then(|adversary| adversary.second_block());
         let Some(process) = &mut self.process else { return };
         let parent_s = process.ledger.ledger().head().header().timestamp;
         let mut attributes =
             ProposalAttributes { timestamp: unix_s.max(parent_s), proposer: self.key.account, time_max: Duration::MAX };
         let proposal = match process.ledger.propose(&attributes, &mut process.pool.best(Some(0))) {
             Ok(proposal) => proposal,
-            Err(error) => return self.broken(world, format!("cannot build block {height}: {error}")),
+            Err(error) => return self.fail(world, format!("cannot build block {height}: {error}")),
         };
-        let refused: Vec<_> = proposal.refused.iter().map(|(hash, _)| *hash).collect();
-        process.pool.remove(&refused);
+        let rejected: Vec<_> = proposal.rejected.iter().map(|(hash, _)| *hash).collect();
+        process.pool.remove(&rejected);
         let mut built = (proposal.hash, proposal.bytes.0);
-        trace!(world, "n{} builds {} at {height}/{round}, {} txs", self.place, short(&built.0), proposal.transactions);
+        trace!(
+            world,
+            "n{} builds {} at {height}/{round}, {} txs",
+            self.node_id,
+            short(&built.0),
+            proposal.transactions
+        );
         if self.adversary.is_some() {
-            let other = match another {
-                Some(Another::Later) => {
+            let other = match second_block {
+                Some(SecondBlock::Later) => {
                     attributes.timestamp += 1;
                     process.ledger.propose(&attributes, &mut NoTransactions).ok()
                 }
-                Some(Another::PaysTheNext) => {
-                    attributes.proposer = VALIDATOR_KEYS[(self.place + 1) % world.plan.validators].account;
+                Some(SecondBlock::PaysNextValidator) => {
+                    attributes.proposer = VALIDATOR_KEYS[(self.node_id + 1) % world.plan.validators].account;
                     process.ledger.propose(&attributes, &mut process.pool.best(Some(0))).ok()
                 }
                 None => None,
             };
             let other = other.map(|other| (other.hash, other.bytes.0));
             let honest = built.clone();
-            let candidate = self.with_adversary(world, |adversary, tools| adversary.build(tools, built, other));
+            let candidate = self.with_adversary(world, |adversary, context| adversary.build(context, built, other));
             built = candidate.unwrap_or(honest);
         }
         let delay = self.working_time(world);
-        self.later(world, delay, Event::Built { height, round, block_hash: built.0, body: built.1 });
+        self.schedule_event(world, delay, Event::Built { height, round, block_hash: built.0, body: built.1 });
     }
 
     fn validate(&mut self, world: &mut World, height: u64, block_hash: B256, body: &Bytes, source: BlockSource) {
-        let is_gullible = self.adversary.as_ref().is_some_and(|adversary| adversary.is_gullible());
+        let accepts_any_block = self.adversary.as_ref().is_some_and(|adversary| adversary.accepts_any_block());
         let Some(process) = &mut self.process else { return };
         let pool = process.pool.clone();
         let found = process.ledger.validate(block_hash, body, &|transaction| pool.recover_sender(transaction));
         if source == BlockSource::Sync {
-            world.coverage.hit(Path::CaughtUp);
+            world.coverage.hit(CoveragePoint::CaughtUp);
         }
         let verdict = match found {
             Ok(Verdict::Valid { timestamp_s, paid }) => BlockVerdict::Valid { timestamp_s, paid },
-            Ok(_) if is_gullible => BlockVerdict::Valid { timestamp_s: world.schedule.now() / 1_000_000, paid: None },
+            Ok(_) if accepts_any_block => {
+                BlockVerdict::Valid { timestamp_s: world.schedule.now() / 1_000_000, paid: None }
+            }
             Ok(Verdict::Mismatch { reason }) => {
-                trace!(world, "n{} finds bytes that are not {}: {reason}", self.place, short(&block_hash));
-                world.coverage.hit(Path::FalseBytesRefused);
+                trace!(world, "n{} rejects a body that does not match {}: {reason}", self.node_id, short(&block_hash));
+                world.coverage.hit(CoveragePoint::MismatchedBodyRejected);
                 BlockVerdict::Mismatch
             }
             Ok(Verdict::Invalid { reason }) => {
-                trace!(world, "n{} finds {} invalid: {reason}", self.place, short(&block_hash));
-                world.coverage.hit(Path::InvalidProposalRefused);
+                trace!(world, "n{} rejects {} as invalid: {reason}", self.node_id, short(&block_hash));
+                world.coverage.hit(CoveragePoint::InvalidProposalRejected);
                 BlockVerdict::Invalid
             }
-            Err(error) => return self.broken(world, format!("cannot validate at height {height}: {error}")),
+            Err(error) => return self.fail(world, format!("cannot validate at height {height}: {error}")),
         };
         let delay = self.working_time(world);
-        self.later(world, delay, Event::Validated { height, block_hash, verdict });
+        self.schedule_event(world, delay, Event::Validated { height, block_hash, verdict });
     }
 
     fn decide(
@@ -220,41 +229,41 @@ impl Node {
         let run = match run {
             Ok(run) => run,
             Err(error) if process.ledger.ledger().storage().failure().is_some() => {
-                return self.disk_failed(world, Path::PowerLostInStorage, &error);
+                return self.disk_failed(world, CoveragePoint::PowerLostInStorage, &error);
             }
-            Err(error) => return self.broken(world, format!("cannot commit block {height}: {error}")),
+            Err(error) => return self.fail(world, format!("cannot commit block {height}: {error}")),
         };
         if run.len() > 1 {
-            world.coverage.hit(Path::CaughtUpTogether);
+            world.coverage.hit(CoveragePoint::CaughtUpTogether);
         }
         let storage = process.ledger.ledger().storage().clone();
         for (executed, DecidedBlock { certificate, .. }) in run.iter().zip(std::iter::once(decided).chain(following)) {
             let CommitCertificate { height, round, block_hash, .. } = certificate;
             let count = executed.block.senders.len();
-            trace!(world, "n{} decides {height} {} in round {round}, {count} txs", self.place, short(block_hash));
+            trace!(world, "n{} decides {height} {} in round {round}, {count} txs", self.node_id, short(block_hash));
             pool.on_block(executed);
             match storage.view_at(*height) {
-                Ok(state) if self.is_honest() => self.tell_oracle(world, executed, certificate, &state),
+                Ok(state) if self.is_honest() => self.report_decision(world, executed, certificate, &state),
                 Ok(_) => {}
-                Err(error) => return self.broken(world, format!("no state after block {height}: {error}")),
+                Err(error) => return self.fail(world, format!("no state after block {height}: {error}")),
             }
         }
         if world.random.per_mille(STATE_WRITTEN_PER_MILLE)
             && let Err(error) = storage.write_state()
         {
-            return self.disk_failed(world, Path::PowerLostInStorage, &error);
+            return self.disk_failed(world, CoveragePoint::PowerLostInStorage, &error);
         }
-        if self.with_adversary(world, |adversary, tools| adversary.forgets(tools)) == Some(true) {
-            return self.forget(world);
+        if self.with_adversary(world, |adversary, context| adversary.discards_state(context)) == Some(true) {
+            return self.discard_consensus_files(world);
         }
-        world.broadcast(self.place, &Packet::Head(storage.head().number()));
+        world.broadcast(self.node_id, &Packet::Head(storage.head().number()));
         events.push_back(self.start_height());
         if pool.status().pending > 0 {
             events.push_back(Event::WorkPending);
         }
     }
 
-    fn tell_oracle(
+    fn report_decision(
         &self,
         world: &mut World,
         executed: &ExecutedBlock,
@@ -262,14 +271,14 @@ impl Node {
         state: &StateView,
     ) {
         let sets = world.oracle.electorate().sets();
-        for path in world.oracle.decided(self.place, executed, certificate, state) {
-            world.coverage.hit(path);
+        for point in world.oracle.decided(self.node_id, executed, certificate, state) {
+            world.coverage.hit(point);
         }
         let electorate = world.oracle.electorate();
         if electorate.sets() > sets {
-            trace!(world, "block {} leads to the set {:?}", certificate.height, electorate.latest());
-            if world.is_stormy {
-                world.coverage.hit(Path::SetChangedInStorm);
+            trace!(world, "block {} changes the validator set to {:?}", certificate.height, electorate.latest());
+            if world.in_fault_phase {
+                world.coverage.hit(CoveragePoint::SetChangedDuringFaults);
             }
         }
     }
@@ -298,66 +307,66 @@ impl Node {
         let Some((to, run, remote)) = self.process.as_mut().and_then(|process| process.requests.remove(&id)) else {
             return;
         };
-        let bytes = match self.with_adversary(world, |adversary, tools| adversary.respond(tools, bytes.clone())) {
+        let bytes = match self.with_adversary(world, |adversary, context| adversary.respond(context, bytes.clone())) {
             None => Some(bytes),
             Some(instead) => instead,
         };
         match bytes {
-            Some(bytes) => world.send(self.place, to, Packet::Response(run, remote, bytes)),
-            None => world.fail_request(to, run, remote, self.place),
+            Some(bytes) => world.send(self.node_id, to, Packet::Response(run, remote, bytes)),
+            None => world.fail_request(to, run, remote, self.node_id),
         }
     }
 
-    fn report(&self, world: &mut World, peer: Option<usize>, offence: Offence) {
-        world.coverage.hit(Path::PeerReported);
+    fn report(&self, world: &mut World, peer: Option<usize>, offense: Offense) {
+        world.coverage.hit(CoveragePoint::PeerReported);
         let Some(peer) = peer else { return };
-        trace!(world, "n{} reports n{peer}: {offence:?}", self.place);
-        // What is late, or too much at once, may be the network's fault.
-        let is_lie = !matches!(offence, Offence::SlowAnswer | Offence::TooManyRequests);
-        if is_lie && self.is_honest() && world.plan.adversaries[peer].is_none() {
-            let seen = format!("node {} reports the honest node {peer}: {offence:?}", self.place);
-            world.oracle.violated(Invariant::HonestNodesWork, seen);
+        trace!(world, "n{} reports n{peer}: {offense:?}", self.node_id);
+        // Slow responses and request bursts can be caused by the network, so honest nodes may be reported for them.
+        let is_misbehavior = !matches!(offense, Offense::SlowResponse | Offense::TooManyRequests);
+        if is_misbehavior && self.is_honest() && world.plan.adversaries[peer].is_none() {
+            let details = format!("node {} reported honest node {peer}: {offense:?}", self.node_id);
+            world.oracle.violated(Invariant::HonestNodesWork, details);
         }
     }
 
     fn notice(&mut self, world: &mut World, notice: &Notice) {
-        let path = match notice {
-            Notice::Timeout { step: Step::Propose, .. } => Some(Path::TimeoutPropose),
-            Notice::Timeout { step: Step::Prevote, .. } => Some(Path::TimeoutPrevote),
-            Notice::Timeout { step: Step::Precommit, .. } => Some(Path::TimeoutPrecommit),
-            Notice::MissedTurn { .. } => Some(Path::MissedTurn),
-            Notice::Decided { round, .. } if *round > 0 => Some(Path::RoundAfterFirst),
-            Notice::ClockSkew { .. } => Some(Path::ClockSkewRefused),
-            Notice::WrongBeneficiary { .. } => Some(Path::WrongBeneficiaryRefused),
-            Notice::Silent { .. } => Some(Path::SilentAtHeight),
-            Notice::Syncing { .. } => Some(Path::Syncing),
+        let point = match notice {
+            Notice::Timeout { step: Step::Propose, .. } => Some(CoveragePoint::TimeoutPropose),
+            Notice::Timeout { step: Step::Prevote, .. } => Some(CoveragePoint::TimeoutPrevote),
+            Notice::Timeout { step: Step::Precommit, .. } => Some(CoveragePoint::TimeoutPrecommit),
+            Notice::MissedProposal { .. } => Some(CoveragePoint::MissedProposal),
+            Notice::Decided { round, .. } if *round > 0 => Some(CoveragePoint::RoundAfterFirst),
+            Notice::ClockSkew { .. } => Some(CoveragePoint::ClockSkewRejected),
+            Notice::WrongBeneficiary { .. } => Some(CoveragePoint::WrongBeneficiaryRejected),
+            Notice::SigningDisabled { .. } => Some(CoveragePoint::SigningDisabled),
+            Notice::Syncing { .. } => Some(CoveragePoint::Syncing),
             _ => None,
         };
-        if let Some(path) = path {
-            world.coverage.hit(path);
+        if let Some(point) = point {
+            world.coverage.hit(point);
         }
         if !matches!(notice, Notice::Round { .. } | Notice::Timeout { .. } | Notice::Decided { .. }) {
-            trace!(world, "n{} {notice:?}", self.place);
+            trace!(world, "n{} {notice:?}", self.node_id);
         }
-        let wrong = match notice {
+        let is_violation = match notice {
             Notice::DecidedBlockInvalid { .. } | Notice::KeyInUseElsewhere { .. } => true,
-            Notice::CoreRefused { .. } | Notice::SecondSignatureRefused { .. } => false,
+            Notice::CoreError { .. } | Notice::DoubleSignPrevented { .. } => false,
             _ => return,
         };
-        if self.is_honest() && wrong {
-            world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {notice:?}", self.place));
+        if self.is_honest() && is_violation {
+            world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {notice:?}", self.node_id));
         } else if !self.is_honest() && matches!(notice, Notice::KeyInUseElsewhere { .. }) {
-            // It heard its own second signatures. It does not stop at that.
-            self.forget(world);
+            // The Byzantine node has received its own conflicting signatures. Reset it so that it keeps running.
+            self.discard_consensus_files(world);
         }
     }
 
-    /// A packet came in.
+    /// Handles an incoming packet.
     pub fn receive(&mut self, world: &mut World, from: usize, packet: Packet) {
         let run = self.run();
         let Some(process) = &mut self.process else {
             if let Packet::Request(run, id, _) = packet {
-                world.fail_request(from, run, id, self.place);
+                world.fail_request(from, run, id, self.node_id);
             }
             return;
         };
@@ -365,8 +374,9 @@ impl Node {
         let (id, peer) = (process.next_id, peer_id(from));
         match packet {
             Packet::Gossip(topic, bytes) => {
-                let said = self.with_adversary(world, |adversary, tools| adversary.hear(tools, topic, &bytes));
-                self.send_all(world, said.unwrap_or_default());
+                let replies =
+                    self.with_adversary(world, |adversary, context| adversary.on_message(context, topic, &bytes));
+                self.send_all(world, replies.unwrap_or_default());
                 self.handle(world, Event::Message { id, peer, topic, bytes });
             }
             Packet::Transaction(encoded) => self.receive_transaction(world, &encoded),
@@ -375,22 +385,22 @@ impl Node {
                 process.requests.insert(id, (from, remote_run, remote));
                 self.handle(world, Event::Request { id, peer, bytes });
             }
-            Packet::Response(of_run, id, bytes) if of_run == run => {
+            Packet::Response(request_run, id, bytes) if request_run == run => {
                 self.handle(world, Event::Response { id, peer, bytes });
             }
             Packet::Response(..) => {}
         }
     }
 
-    /// Something of its own is due.
-    pub fn own(&mut self, world: &mut World, run: u32, event: Event) {
+    /// Handles a local event. Events from an earlier incarnation of the process are ignored.
+    pub fn handle_local(&mut self, world: &mut World, run: u32, event: Event) {
         if run != self.run() {
             return;
         }
         let now_ms = world.schedule.now() / MILLISECOND;
         let Some(process) = &mut self.process else { return };
         if event == Event::Alarm {
-            // Of several alarms the last one set counts.
+            // Only the most recently set alarm is valid.
             if process.alarm_at_ms.is_none_or(|at_ms| at_ms > now_ms) {
                 return;
             }
@@ -400,11 +410,11 @@ impl Node {
     }
 }
 
-fn place_of(peer: &pervade_consensus::PeerId) -> Option<usize> {
-    peer.as_bytes().get(1).map(|place| usize::from(*place))
+fn node_id_of(peer: &pervade_consensus::PeerId) -> Option<usize> {
+    peer.as_bytes().get(1).map(|node_id| usize::from(*node_id))
 }
 
-/// The first bytes of a hash, for the trace.
+/// Formats the first four bytes of a hash for the trace.
 pub(super) fn short(hash: &B256) -> String {
     alloy_primitives::hex::encode(&hash[..4])
 }

@@ -1,4 +1,4 @@
-//! [`Ballot`]: those who propose changes of the validator set, and vote on them.
+//! Generates the governance transactions that propose validator set changes and vote on them.
 use super::{
     chain::{SignedTransaction, sign_acceptance, sign_proposal, sign_vote},
     electorate::{self, Change, Members},
@@ -9,53 +9,56 @@ use super::{
 use alloy_primitives::B256;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Power that a validator is given, at most.
+/// The maximum voting power that a validator is given.
 const POWER_MAX: u64 = 3;
-/// Smallest set that is asked for where somebody lies: smaller ones bear nobody.
-const MEMBERS_MIN_WITH_LIARS: usize = 4;
-/// The same where nobody does: the rules for sets below four are to be met.
+/// The smallest set that is proposed if there are Byzantine nodes. Smaller sets tolerate no faults.
+const MEMBERS_MIN_WITH_BYZANTINE: usize = 4;
+/// The smallest set that is proposed if all nodes are honest. It exercises the rules for sets of fewer than four.
 const MEMBERS_MIN: usize = 2;
-/// Drafts of a motion until one is safe.
+/// The maximum number of attempts to draw a safe motion.
 const DRAFTS_MAX: u32 = 12;
-/// Motions of a thousand that are voted down.
-const DOOMED_PER_MILLE: u64 = 150;
+/// The probability, per mille, that a motion is voted down.
+const VOTED_DOWN_PER_MILLE: u64 = 150;
 
-/// The validators' accounts, by seat, then their consensus keys, by place and [`VALIDATORS_MAX`], and what they have signed.
+/// The source of a run's governance transactions.
+///
+/// Signers are identified by an index. A validator's account uses its seat, and a consensus key uses its node ID plus
+/// [`VALIDATORS_MAX`].
 #[derive(Debug, Default)]
 pub struct Ballot {
-    papers: BTreeMap<usize, Papers>,
+    queues: BTreeMap<usize, SignerQueue>,
     motion: Option<Motion>,
 }
 
-/// Transactions of one account, in order of nonces.
+/// The transactions of one signer, in nonce order.
 #[derive(Debug, Default)]
-struct Papers {
+struct SignerQueue {
     signed: Vec<SignedTransaction>,
-    /// The next to hand in.
+    /// The index of the next transaction to submit.
     next: usize,
 }
 
-/// One or two changes that are on their way.
+/// One or two validator set changes that are in progress.
 #[derive(Debug)]
 struct Motion {
     proposals: Vec<B256>,
     proposer: usize,
     support: bool,
     has_voted: bool,
-    /// Places of new keys that have voted for themselves.
+    /// The IDs of the nodes whose new keys have voted for their own proposals.
     accepted: BTreeSet<usize>,
 }
 
 impl Ballot {
-    /// Whether nothing is on its way.
+    /// Returns whether no motion is in progress.
     pub fn is_idle(&self) -> bool {
         self.motion.is_none()
     }
 
-    /// Goes on with the motion, or, if it may, makes one. Answers which nodes it would make validators.
-    pub fn step(&mut self, oracle: &mut Oracle, random: &mut Random, plan: &Voters<'_>) -> Vec<Change> {
+    /// Advances the current motion, or starts one if that is allowed. Returns the changes of a newly started motion.
+    pub fn step(&mut self, oracle: &mut Oracle, random: &mut Random, plan: &MotionContext<'_>) -> Vec<Change> {
         match &self.motion {
-            None if plan.may_begin => return self.begin(oracle, random, plan),
+            None if plan.may_start => return self.start_motion(oracle, random, plan),
             None => {}
             Some(motion) if !motion.has_voted && motion.proposals.iter().all(|hash| oracle.includes(hash)) => {
                 self.vote(oracle);
@@ -63,9 +66,9 @@ impl Ballot {
             Some(motion) if !motion.has_voted => {}
             Some(_) => {
                 self.accept(oracle);
-                let all_in =
-                    self.papers.values().flat_map(|papers| &papers.signed).all(|one| oracle.includes(&one.hash));
-                if all_in && !oracle.electorate().is_changing(oracle.height() + 2) {
+                let all_included =
+                    self.queues.values().flat_map(|queue| &queue.signed).all(|signed| oracle.includes(&signed.hash));
+                if all_included && !oracle.electorate().is_changing(oracle.height() + 2) {
                     self.motion = None;
                 }
             }
@@ -73,34 +76,34 @@ impl Ballot {
         Vec::new()
     }
 
-    /// The next transaction of one of the accounts.
-    pub fn paper(&self, random: &mut Random) -> Option<(usize, SignedTransaction)> {
-        let open: Vec<_> = self.papers.iter().filter(|(_, papers)| papers.next < papers.signed.len()).collect();
-        let (place, papers) = open.get(random.index(open.len()))?;
-        Some((**place, papers.signed[papers.next].clone()))
+    /// Returns the next unsubmitted transaction of a random signer, with the signer's index.
+    pub fn next_governance_tx(&self, random: &mut Random) -> Option<(usize, SignedTransaction)> {
+        let open: Vec<_> = self.queues.iter().filter(|(_, queue)| queue.next < queue.signed.len()).collect();
+        let (node_id, queue) = open.get(random.index(open.len()))?;
+        Some((**node_id, queue.signed[queue.next].clone()))
     }
 
-    /// What each account has signed.
-    pub fn papers(&self) -> impl Iterator<Item = (usize, &[SignedTransaction])> {
-        self.papers.iter().map(|(place, papers)| (*place, &papers.signed[..]))
+    /// Returns the transactions of each signer.
+    pub fn queues(&self) -> impl Iterator<Item = (usize, &[SignedTransaction])> {
+        self.queues.iter().map(|(node_id, queue)| (*node_id, &queue.signed[..]))
     }
 
-    /// A node has the next transaction of an account.
-    pub fn taken(&mut self, place: usize) {
-        if let Some(papers) = self.papers.get_mut(&place) {
-            papers.next += 1;
+    /// Records that a node has accepted a signer's next transaction.
+    pub fn taken(&mut self, node_id: usize) {
+        if let Some(queue) = self.queues.get_mut(&node_id) {
+            queue.next += 1;
         }
     }
 
-    /// What is in no block is to be handed in again.
-    pub fn hand_in_again(&mut self, oracle: &Oracle) {
-        for papers in self.papers.values_mut() {
-            let first = papers.signed.iter().position(|one| !oracle.includes(&one.hash));
-            papers.next = first.unwrap_or(papers.signed.len());
+    /// Marks all transactions that are not in a block for resubmission.
+    pub fn resubmit(&mut self, oracle: &Oracle) {
+        for queue in self.queues.values_mut() {
+            let first = queue.signed.iter().position(|signed| !oracle.includes(&signed.hash));
+            queue.next = first.unwrap_or(queue.signed.len());
         }
     }
 
-    fn begin(&mut self, oracle: &mut Oracle, random: &mut Random, plan: &Voters<'_>) -> Vec<Change> {
+    fn start_motion(&mut self, oracle: &mut Oracle, random: &mut Random, plan: &MotionContext<'_>) -> Vec<Change> {
         let draft = (0..DRAFTS_MAX).map(|_| draw(oracle.electorate().latest(), random, plan)).find(|changes| {
             let electorate = oracle.electorate();
             changes.iter().all(|change| electorate.may_be_proposed(*change))
@@ -114,12 +117,12 @@ impl Ballot {
             self.sign(oracle, proposer, sign)
         });
         let proposals = proposals.collect();
-        let support = !random.per_mille(DOOMED_PER_MILLE);
+        let support = !random.per_mille(VOTED_DOWN_PER_MILLE);
         self.motion = Some(Motion { proposals, proposer, support, has_voted: false, accepted: BTreeSet::new() });
         changes
     }
 
-    /// All who validate vote, as they have agreed to.
+    /// Signs the votes of all validators other than the proposer.
     fn vote(&mut self, oracle: &mut Oracle) {
         let Some(motion) = &mut self.motion else { return };
         motion.has_voted = true;
@@ -127,74 +130,74 @@ impl Ballot {
         let electorate = oracle.electorate();
         let ids: Vec<_> = motion.proposals.iter().filter_map(|hash| electorate.proposal_of(hash)).collect();
         let voters = electorate.latest().keys().copied();
-        let voters: Vec<_> = voters.filter(|place| seat(*place) != seat(proposer)).collect();
-        for place in voters {
+        let voters: Vec<_> = voters.filter(|node_id| seat(*node_id) != seat(proposer)).collect();
+        for node_id in voters {
             for id in &ids {
-                self.sign(oracle, place, |nonce| sign_vote(place, nonce, *id, support));
+                self.sign(oracle, node_id, |nonce| sign_vote(node_id, nonce, *id, support));
             }
         }
     }
 
-    /// New keys have the last word, each once.
+    /// Signs the final vote of each invited key, once per key.
     fn accept(&mut self, oracle: &mut Oracle) {
-        for (place, id) in oracle.electorate().invited() {
-            if self.motion.as_mut().is_some_and(|motion| motion.accepted.insert(place)) {
-                self.sign_as(oracle, VALIDATORS_MAX + place, |nonce| sign_acceptance(place, nonce, id));
+        for (node_id, id) in oracle.electorate().invited() {
+            if self.motion.as_mut().is_some_and(|motion| motion.accepted.insert(node_id)) {
+                self.sign_as(oracle, VALIDATORS_MAX + node_id, |nonce| sign_acceptance(node_id, nonce, id));
             }
         }
     }
 
-    fn sign(&mut self, oracle: &mut Oracle, place: usize, sign: impl FnOnce(u64) -> SignedTransaction) -> B256 {
-        self.sign_as(oracle, seat(place), sign)
+    fn sign(&mut self, oracle: &mut Oracle, node_id: usize, sign: impl FnOnce(u64) -> SignedTransaction) -> B256 {
+        self.sign_as(oracle, seat(node_id), sign)
     }
 
     fn sign_as(&mut self, oracle: &mut Oracle, signer: usize, sign: impl FnOnce(u64) -> SignedTransaction) -> B256 {
-        let papers = self.papers.entry(signer).or_default();
-        let signed = sign(papers.signed.len() as u64);
+        let queue = self.queues.entry(signer).or_default();
+        let signed = sign(queue.signed.len() as u64);
         oracle.announced(&signed);
-        papers.signed.push(signed.clone());
+        queue.signed.push(signed.clone());
         signed.hash
     }
 }
 
-/// What those who vote look at.
+/// The inputs from which a motion is drawn.
 #[derive(Debug, Clone, Copy)]
-pub struct Voters<'a> {
-    /// Places of nodes, in the set or not.
+pub struct MotionContext<'a> {
+    /// The IDs of all nodes, including those outside the validator set.
     pub nodes: &'a [usize],
-    /// Places of those who lie.
-    pub liars: &'a [usize],
-    /// Whether a new motion may begin.
-    pub may_begin: bool,
+    /// The IDs of the Byzantine nodes.
+    pub byzantine: &'a [usize],
+    /// Whether a new motion may start.
+    pub may_start: bool,
 }
 
-/// One change, or two at once.
-fn draw(members: &Members, random: &mut Random, plan: &Voters<'_>) -> Vec<Change> {
+/// Draws one or two random changes.
+fn draw(members: &Members, random: &mut Random, plan: &MotionContext<'_>) -> Vec<Change> {
     let count = if random.per_mille(350) { 2 } else { 1 };
     let mut changes: Vec<Change> = Vec::new();
     for _ in 0..count {
-        let place = *random.pick(plan.nodes);
-        let power = match (members.get(&place), random.below(3)) {
+        let node_id = *random.pick(plan.nodes);
+        let power = match (members.get(&node_id), random.below(3)) {
             (None, _) => random.between(1, 2),
-            // Where nobody lies, sets are to get small.
+            // Without Byzantine nodes, favor removals so that small sets are covered.
             (Some(_), 0) => 0,
-            (Some(_), 1) if plan.liars.is_empty() => 0,
+            (Some(_), 1) if plan.byzantine.is_empty() => 0,
             (Some(power), _) => (power + random.between(0, 1)) % POWER_MAX + 1,
         };
-        if changes.iter().all(|change| seat(change.place) != seat(place)) {
-            changes.push(Change { place, power });
+        if changes.iter().all(|change| seat(change.node_id) != seat(node_id)) {
+            changes.push(Change { node_id, power });
         }
     }
     changes
 }
 
-/// Whether the honest can decide whichever of the changes come to hold.
-fn is_safe(members: &Members, changes: &[Change], plan: &Voters<'_>) -> bool {
-    let members_min = if plan.liars.is_empty() { MEMBERS_MIN } else { MEMBERS_MIN_WITH_LIARS };
+/// Returns whether the honest validators keep a quorum under every subset of the changes.
+fn is_safe(members: &Members, changes: &[Change], plan: &MotionContext<'_>) -> bool {
+    let members_min = if plan.byzantine.is_empty() { MEMBERS_MIN } else { MEMBERS_MIN_WITH_BYZANTINE };
     (0..1_usize << changes.len()).all(|chosen| {
-        let held = changes.iter().enumerate().filter(|(index, _)| chosen >> index & 1 == 1);
-        let set = held.fold(members.clone(), |set, (_, change)| electorate::after(&set, *change));
-        let lying: u64 = plan.liars.iter().filter_map(|place| set.get(place)).sum();
-        set.len() >= members_min && lying * 3 < electorate::total(&set)
+        let applied = changes.iter().enumerate().filter(|(index, _)| chosen >> index & 1 == 1);
+        let set = applied.fold(members.clone(), |set, (_, change)| electorate::after(&set, *change));
+        let byzantine_power: u64 = plan.byzantine.iter().filter_map(|node_id| set.get(node_id)).sum();
+        set.len() >= members_min && byzantine_power * 3 < electorate::total(&set)
     })
 }

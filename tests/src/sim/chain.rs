@@ -1,4 +1,4 @@
-//! The chain that a simulation runs: genesis, funded accounts, a contract, and signed transactions.
+//! The simulated chain: its genesis, funded accounts, test contract and pre-signed transactions.
 use super::{clock::GENESIS_UNIX_SECONDS, electorate::Change, keys::VALIDATOR_KEYS};
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_eips::eip2718::Encodable2718;
@@ -14,63 +14,63 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-/// Accounts that send.
+/// The number of funded sender accounts.
 pub const SENDERS: usize = 6;
-/// Transactions that each of them has signed.
+/// The number of pre-signed transactions per sender.
 pub const TRANSACTIONS_PER_SENDER: usize = 16;
-/// What each of them begins with, wei.
+/// The initial balance of each sender, in wei.
 pub const FUNDS: u64 = 1 << 60;
-/// Shortest time from one height to the next, milliseconds: a storm lasts a few heights.
+/// The minimum block time in milliseconds, chosen so that a fault phase spans a few heights.
 pub const BLOCK_PERIOD_MS: u64 = 250;
-/// Wait for an empty block, milliseconds: short, or the simulated hours would be idle ones.
+/// The empty block period in milliseconds. It is short so that little simulated time is idle.
 pub const EMPTY_BLOCK_PERIOD_MS: u64 = 600;
-/// Every sender's transaction with this nonce is so large that its block travels in parts.
+/// The nonce of each sender's large transaction, which forces its block to be split into parts.
 const LARGE_NONCE: usize = 5;
-/// Bytes of its calldata, zeros after the first word.
+/// The calldata size of a large transaction. All bytes after the first word are zero.
 const LARGE_CALLDATA_BYTES: usize = 70_000;
-/// The contract: adds the first word of the calldata to the slot of its caller.
+/// The address of the test contract, which adds the first word of the calldata to its caller's storage slot.
 pub const COUNTER: Address = address!("00000000000000000000000000000000000c0de5");
 /// `CALLER SLOAD PUSH0 CALLDATALOAD ADD CALLER SSTORE STOP`
 const COUNTER_CODE: [u8; 8] = hex!("33545f3501335500");
 
-/// What a transaction does.
+/// The expected effect of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// Pays `value` to `to`, and a fee of `fee` to the block's beneficiary.
     Transfer {
-        /// Recipient.
+        /// The recipient.
         to: Address,
-        /// Wei.
+        /// The amount in wei.
         value: u64,
-        /// Wei, all of it: 21,000 gas at the transaction's price.
+        /// The total fee in wei, which is 21,000 gas at the transaction's gas price.
         fee: u64,
     },
-    /// Adds to the sender's slot of [`COUNTER`]; free of charge.
+    /// Adds to the sender's slot in [`COUNTER`]. Pays no fee.
     Add {
-        /// What is added.
+        /// The amount to add.
         amount: u64,
     },
-    /// A validator's account proposes a change of the set; free of charge.
+    /// Proposes a validator set change from a validator's account. Pays no fee.
     Propose {
-        /// Place of the account's node.
+        /// The ID of the proposer's node.
         proposer: usize,
-        /// What it proposes.
+        /// The proposed change.
         change: Change,
     },
-    /// A validator's account votes; free of charge.
+    /// Votes from a validator's account. Pays no fee.
     Vote {
-        /// Place of the account's node.
+        /// The ID of the voter's node.
         voter: usize,
-        /// Id of the proposal.
+        /// The ID of the proposal.
         proposal: u64,
-        /// For or against it.
+        /// Whether the vote is in favor.
         support: bool,
     },
-    /// A new consensus key votes for the proposal that brings it into the set; free of charge.
+    /// Votes with a new consensus key for the proposal that adds that key to the set. Pays no fee.
     Accept {
-        /// Place of the key's node.
-        place: usize,
-        /// Id of the proposal.
+        /// The ID of the key's node.
+        node_id: usize,
+        /// The ID of the proposal.
         proposal: u64,
     },
 }
@@ -78,34 +78,34 @@ pub enum Effect {
 /// A signed transaction.
 #[derive(Debug, Clone)]
 pub struct SignedTransaction {
-    /// Who sends it.
+    /// The sender's address.
     pub sender: Address,
     /// The sender's nonce.
     pub nonce: u64,
-    /// Its EIP-2718 encoding.
+    /// The EIP-2718 encoding.
     pub encoded: Bytes,
-    /// Its hash.
+    /// The transaction hash.
     pub hash: B256,
-    /// What it does.
+    /// The expected effect.
     pub effect: Effect,
 }
 
-/// All transactions that there are: by sender, in order of nonces.
+/// All pre-signed transactions, by sender and in nonce order.
 pub static TRANSACTIONS: LazyLock<Vec<Vec<SignedTransaction>>> = LazyLock::new(|| {
     let signers: Vec<_> = (0..SENDERS).map(sender).collect();
     (0..SENDERS).map(|index| (0..TRANSACTIONS_PER_SENDER).map(|nonce| sign(&signers, index, nonce)).collect()).collect()
 });
 
-/// The transaction of a hash.
+/// Looks up a pre-signed transaction by its hash.
 pub fn transaction(hash: &B256) -> Option<&'static SignedTransaction> {
     static BY_HASH: LazyLock<BTreeMap<B256, &'static SignedTransaction>> =
         LazyLock::new(|| TRANSACTIONS.iter().flatten().map(|signed| (signed.hash, signed)).collect());
     BY_HASH.get(hash).copied()
 }
 
-/// Addresses of the senders.
+/// Returns the addresses of the senders.
 pub fn senders() -> impl Iterator<Item = Address> {
-    TRANSACTIONS.iter().filter_map(|of_sender| Some(of_sender.first()?.sender))
+    TRANSACTIONS.iter().filter_map(|transactions| Some(transactions.first()?.sender))
 }
 
 fn sender(index: usize) -> PrivateKeySigner {
@@ -143,20 +143,20 @@ fn sign(signers: &[PrivateKeySigner], index: usize, nonce: usize) -> SignedTrans
 fn sign_with(signer: &PrivateKeySigner, transaction: TxEip1559, effect: Effect) -> SignedTransaction {
     let transaction = TxEip1559 { chain_id: CHAIN_ID, ..transaction };
     let nonce = transaction.nonce;
-    let signature = signer.sign_hash_sync(&transaction.signature_hash()).expect("a key in memory signs");
+    let signature = signer.sign_hash_sync(&transaction.signature_hash()).expect("signing with a local key cannot fail");
     let signed = Transaction::from(transaction.into_signed(signature));
     let encoded = Bytes::from(signed.encoded_2718());
     SignedTransaction { sender: signer.address(), nonce, hash: keccak256(&encoded), encoded, effect }
 }
 
-/// Gas of a transaction that governs: the last vote stores a set.
+/// The gas limit of a governance transaction, which must cover storing a validator set.
 const GOVERNING_GAS: u64 = 3_000_000;
-/// When proposals expire, seconds after the genesis: not in any run.
+/// The expiry of proposals, in seconds after genesis. No run lasts that long.
 const EXPIRY_SECONDS: u64 = 20 * 86_400;
 
-/// A validator's account proposes a change of the set.
+/// Signs a proposal to change the validator set, with a validator's account key.
 pub fn sign_proposal(proposer: usize, nonce: u64, change: Change) -> SignedTransaction {
-    let key = &VALIDATOR_KEYS[change.place];
+    let key = &VALIDATOR_KEYS[change.node_id];
     // abi.encode(address account, bytes publicKey, uint64 power)
     let mut arguments = words(&[U256::from_be_slice(key.account.as_slice()), U256::from(96), U256::from(change.power)]);
     arguments.extend(words(&[U256::from(key.public_key.len())]));
@@ -169,18 +169,18 @@ pub fn sign_proposal(proposer: usize, nonce: u64, change: Change) -> SignedTrans
     govern(signer, nonce, "propose(uint8,bytes,uint64)", input, Effect::Propose { proposer, change })
 }
 
-/// A validator's account votes.
+/// Signs a vote with a validator's account key.
 pub fn sign_vote(voter: usize, nonce: u64, proposal: u64, support: bool) -> SignedTransaction {
     let input = words(&[U256::from(proposal), U256::from(support)]);
     let signer = &VALIDATOR_KEYS[voter].account_key;
     govern(signer, nonce, "vote(uint256,bool)", input, Effect::Vote { voter, proposal, support })
 }
 
-/// A new consensus key votes for its own proposal.
-pub fn sign_acceptance(place: usize, nonce: u64, proposal: u64) -> SignedTransaction {
-    let signer = PrivateKeySigner::from_bytes(&VALIDATOR_KEYS[place].secret).expect("it made the public key");
+/// Signs a new consensus key's vote for its own proposal.
+pub fn sign_acceptance(node_id: usize, nonce: u64, proposal: u64) -> SignedTransaction {
+    let signer = PrivateKeySigner::from_bytes(&VALIDATOR_KEYS[node_id].secret).expect("the secret is a valid key");
     let input = words(&[U256::from(proposal), U256::from(true)]);
-    govern(&signer, nonce, "vote(uint256,bool)", input, Effect::Accept { place, proposal })
+    govern(&signer, nonce, "vote(uint256,bool)", input, Effect::Accept { node_id, proposal })
 }
 
 fn govern(signer: &PrivateKeySigner, nonce: u64, function: &str, input: Vec<u8>, effect: Effect) -> SignedTransaction {
@@ -196,22 +196,22 @@ fn words(values: &[U256]) -> Vec<u8> {
 
 const CHAIN_ID: u64 = 70_707;
 
-/// The chain of a cluster, and a disk with nothing but its genesis.
+/// The chain specification of a cluster, and a disk that contains only its genesis.
 pub struct Genesis {
-    /// Its rules.
+    /// The chain specification.
     pub spec: Arc<ChainSpec>,
     disk: MemoryDisk,
 }
 
 impl Genesis {
-    /// That of a cluster of so many equal validators; made once.
-    pub fn of(validators: usize) -> &'static Self {
+    /// Returns the cached genesis for 4 or 7 validators of equal power.
+    pub fn for_validators(validators: usize) -> &'static Self {
         static FOUR: LazyLock<Genesis> = LazyLock::new(|| Genesis::new(4));
         static SEVEN: LazyLock<Genesis> = LazyLock::new(|| Genesis::new(7));
         if validators == 4 { &FOUR } else { &SEVEN }
     }
 
-    /// A fresh disk, as after the first start.
+    /// Returns a new disk that contains only the genesis.
     pub fn disk(&self) -> MemoryDisk {
         self.disk.duplicate()
     }
@@ -227,7 +227,7 @@ impl Genesis {
         network.funded = senders().map(|sender| (sender, U256::from(FUNDS))).collect();
         network.block_period_ms = BLOCK_PERIOD_MS;
         network.empty_block_period_ms = EMPTY_BLOCK_PERIOD_MS;
-        // Zero as well, but tips are paid: the model follows them.
+        // The base fee is zero. Tips are still paid, and the model tracks them.
         network.base_fee = BaseFeeRule::Dynamic { minimum: 0 };
         network.precompiles.governance = Activation::Block(0);
         let mut genesis = ChainSpec::new_network(network);
@@ -238,7 +238,7 @@ impl Genesis {
         genesis.alloc.insert(COUNTER, counter);
         let spec = Arc::new(ChainSpec::from_genesis(genesis, None).expect("the simulation's genesis is valid"));
         let disk = MemoryDisk::default();
-        drop(Storage::open_in_memory(&disk, &spec, StorageOptions::default()).expect("a disk in memory works"));
+        drop(Storage::open_in_memory(&disk, &spec, StorageOptions::default()).expect("an in-memory disk opens"));
         Self { spec, disk }
     }
 }

@@ -1,6 +1,6 @@
-//! [`Clients`]: who hands in transactions, and in which order.
+//! The simulated clients, which choose the transactions to submit.
 use super::{
-    ballot::{Ballot, Voters},
+    ballot::{Ballot, MotionContext},
     chain::{SENDERS, SignedTransaction, TRANSACTIONS},
     electorate::total,
     oracle::Oracle,
@@ -9,94 +9,106 @@ use super::{
     world::World,
 };
 
-/// Of a thousand transactions, those that govern, where the set changes.
+/// The share, per mille, of governance transactions in runs that change the validator set.
 const GOVERNING_PER_MILLE: u64 = 600;
-/// No motion begins in the last blocks of a run.
+/// The number of final blocks of a run in which no motion starts.
 const LAST_HEIGHTS: u64 = 4;
 
-/// Who sends a transaction.
+/// The sender of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sender {
+pub enum TransactionSender {
     /// One of the funded accounts.
     Account(usize),
-    /// The account of the validator at a place.
+    /// A governance signer, identified by its index in the [`Ballot`].
     Validator(usize),
 }
 
-/// All who send.
+/// The submission state of all senders.
 #[derive(Debug)]
 pub struct Clients {
-    /// Next transaction of each account to be handed in.
+    /// The index of the next transaction that each funded account submits.
     next: [usize; SENDERS],
     ballot: Option<Ballot>,
 }
 
 impl Clients {
-    /// Those of a run.
+    /// Creates the clients for a run.
     pub fn new(plan: &Plan) -> Self {
         Self { next: [0; SENDERS], ballot: plan.changes.then(Ballot::default) }
     }
 
-    /// What is handed in next, and nodes that are to be set up, because it asks to make them validators. `may_begin`: whether
-    /// the set may begin to change.
-    pub fn draw(&mut self, world: &mut World, may_begin: bool) -> (Option<(Sender, SignedTransaction)>, Vec<usize>) {
+    /// Returns the next transaction to submit, and the nodes to set up because a new motion gives them voting power.
+    /// `may_start` allows a new motion to start.
+    pub fn draw(
+        &mut self,
+        world: &mut World,
+        may_start: bool,
+    ) -> (Option<(TransactionSender, SignedTransaction)>, Vec<usize>) {
         let World { random, oracle, plan, .. } = world;
         let Some(ballot) = self.ballot.as_mut().filter(|_| random.per_mille(GOVERNING_PER_MILLE)) else {
             let sender = random.index(SENDERS);
             let signed = TRANSACTIONS[sender].get(self.next[sender]).cloned();
-            return (signed.map(|signed| (Sender::Account(sender), signed)), Vec::new());
+            return (signed.map(|signed| (TransactionSender::Account(sender), signed)), Vec::new());
         };
-        let liars = plan.liars();
-        let may_begin = may_begin && oracle.height() + LAST_HEIGHTS < HEIGHTS_MIN;
-        let nodes: Vec<_> = (0..plan.nodes).filter(|place| plan.uses(*place)).collect();
-        let voters = Voters { nodes: &nodes, liars: &liars, may_begin };
+        let byzantine = plan.byzantine();
+        let may_start = may_start && oracle.height() + LAST_HEIGHTS < HEIGHTS_MIN;
+        let nodes: Vec<_> = (0..plan.nodes).filter(|node_id| plan.uses(*node_id)).collect();
+        let voters = MotionContext { nodes: &nodes, byzantine: &byzantine, may_start };
         let changes = ballot.step(oracle, random, &voters);
-        (self.paper(random), changes.into_iter().filter(|change| change.power > 0).map(|change| change.place).collect())
+        (
+            self.next_governance_tx(random),
+            changes.into_iter().filter(|change| change.power > 0).map(|change| change.node_id).collect(),
+        )
     }
 
-    /// A proposal or vote that is signed and not handed in yet.
-    pub fn paper(&self, random: &mut Random) -> Option<(Sender, SignedTransaction)> {
-        self.ballot.as_ref()?.paper(random).map(|(place, signed)| (Sender::Validator(place), signed))
+    /// Returns a signed governance transaction that has not been submitted yet.
+    pub fn next_governance_tx(&self, random: &mut Random) -> Option<(TransactionSender, SignedTransaction)> {
+        self.ballot
+            .as_ref()?
+            .next_governance_tx(random)
+            .map(|(node_id, signed)| (TransactionSender::Validator(node_id), signed))
     }
 
-    /// What stands in the way of a transaction that a node has acknowledged: an earlier one of the same sender that nobody has
-    /// any more, since the only node that had it was set up anew.
-    pub fn missing(&self, oracle: &Oracle) -> Option<(Sender, SignedTransaction)> {
-        let accounts = TRANSACTIONS.iter().enumerate().map(|(index, signed)| (Sender::Account(index), &signed[..]));
-        let validators = self.ballot.iter().flat_map(Ballot::papers);
-        let mut senders = accounts.chain(validators.map(|(place, signed)| (Sender::Validator(place), signed)));
+    /// Returns a transaction that blocks a later, acknowledged one from the same sender. Such a nonce gap arises when
+    /// the only node that had the transaction is wiped.
+    pub fn missing(&self, oracle: &Oracle) -> Option<(TransactionSender, SignedTransaction)> {
+        let accounts =
+            TRANSACTIONS.iter().enumerate().map(|(index, signed)| (TransactionSender::Account(index), &signed[..]));
+        let validators = self.ballot.iter().flat_map(Ballot::queues);
+        let mut senders =
+            accounts.chain(validators.map(|(node_id, signed)| (TransactionSender::Validator(node_id), signed)));
         senders.find_map(|(sender, signed)| {
-            let open = signed.iter().position(|one| !oracle.includes(&one.hash))?;
-            let is_awaited = signed[open..].iter().any(|one| oracle.is_outstanding(&one.hash));
+            let open = signed.iter().position(|signed| !oracle.includes(&signed.hash))?;
+            let is_awaited = signed[open..].iter().any(|signed| oracle.is_outstanding(&signed.hash));
             is_awaited.then(|| (sender, signed[open].clone()))
         })
     }
 
-    /// A node has it.
-    pub fn taken(&mut self, sender: Sender) {
+    /// Records that a node has accepted the sender's next transaction.
+    pub fn taken(&mut self, sender: TransactionSender) {
         match (sender, &mut self.ballot) {
-            (Sender::Account(sender), _) => self.next[sender] += 1,
-            (Sender::Validator(place), Some(ballot)) => ballot.taken(place),
-            (Sender::Validator(_), None) => {}
+            (TransactionSender::Account(sender), _) => self.next[sender] += 1,
+            (TransactionSender::Validator(node_id), Some(ballot)) => ballot.taken(node_id),
+            (TransactionSender::Validator(_), None) => {}
         }
     }
 
-    /// A node has lost what it alone had: what is in no block is handed in again.
-    pub fn hand_in_again(&mut self, oracle: &Oracle) {
+    /// Marks all transactions that are not in a block for resubmission, after a node has lost its pool.
+    pub fn resubmit(&mut self, oracle: &Oracle) {
         for (next, signed) in self.next.iter_mut().zip(TRANSACTIONS.iter()) {
-            *next = signed.iter().position(|one| !oracle.includes(&one.hash)).unwrap_or(signed.len());
+            *next = signed.iter().position(|signed| !oracle.includes(&signed.hash)).unwrap_or(signed.len());
         }
         if let Some(ballot) = &mut self.ballot {
-            ballot.hand_in_again(oracle);
+            ballot.resubmit(oracle);
         }
     }
 
-    /// Whether the others can decide without this node, and will be able to.
-    pub fn can_spare(&self, world: &World, place: usize) -> bool {
-        let (electorate, liars) = (world.oracle.electorate(), world.plan.liars());
+    /// Returns whether the other honest validators have a quorum without this node, and no set change is in progress.
+    pub fn can_spare(&self, world: &World, node_id: usize) -> bool {
+        let (electorate, byzantine) = (world.oracle.electorate(), world.plan.byzantine());
         let is_settled = self.ballot.as_ref().is_none_or(Ballot::is_idle);
         let members = electorate.latest();
-        let absent: u64 = liars.iter().chain([&place]).filter_map(|place| members.get(place)).sum();
+        let absent: u64 = byzantine.iter().chain([&node_id]).filter_map(|node_id| members.get(node_id)).sum();
         is_settled && absent * 3 < total(members)
     }
 }

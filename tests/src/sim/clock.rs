@@ -1,33 +1,33 @@
-//! [`Clock`]: what a node's machine takes for the time.
+//! The simulated wall clock of a node.
 use super::schedule::{Micros, SECOND};
 
-/// Unix time of the chain's genesis, seconds: no block is older.
+/// The Unix time of the genesis block in seconds, which is the earliest block timestamp.
 pub const GENESIS_UNIX_SECONDS: u64 = 1_800_000_000;
 
-/// The wall clock of one machine: it is off by something, and jumps. The monotonic clock, which timers use, only
-/// runs: the operating system keeps the two apart, and so does this.
+/// The wall clock of one host, which has an offset and can jump. As in a real operating system, this does not affect
+/// the monotonic clock that timers use.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clock {
     offset: i64,
 }
 
 impl Clock {
-    /// A clock that is so many microseconds ahead (or, below zero, behind).
+    /// Creates a clock that is `offset` microseconds ahead. A negative offset puts it behind.
     pub fn off_by(offset: i64) -> Self {
         Self { offset }
     }
 
-    /// How far it is ahead, microseconds.
+    /// Returns the offset in microseconds.
     pub fn offset(&self) -> i64 {
         self.offset
     }
 
-    /// Somebody sets it.
+    /// Sets the offset in microseconds.
     pub fn set(&mut self, offset: i64) {
         self.offset = offset;
     }
 
-    /// Milliseconds since 1970 on this machine.
+    /// Returns the host's Unix time in milliseconds.
     pub fn unix_ms(&self, now: Micros) -> u64 {
         let since_genesis = i64::try_from(now).unwrap_or(i64::MAX).saturating_add(self.offset);
         let micros = i64::try_from(GENESIS_UNIX_SECONDS * SECOND).unwrap_or(i64::MAX).saturating_add(since_genesis);
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_runs_beside_the_time_by_its_offset() {
+    fn clock_applies_its_offset() {
         let mut clock = Clock::off_by(-3_000_000);
         assert_eq!(clock.unix_ms(5 * SECOND), (GENESIS_UNIX_SECONDS + 2) * 1_000);
         clock.set(500_000);

@@ -1,104 +1,104 @@
-//! [`Coverage`]: how often each fault, and each way out of one, was met.
+//! Counts how often each fault and each recovery path was exercised.
 use std::fmt;
 
-macro_rules! paths {
-    ($($name:ident: $says:literal,)+) => {
-        /// Something that a run must have met.
+macro_rules! coverage_points {
+    ($($name:ident: $description:literal,)+) => {
+        /// A fault or recovery path that a sufficiently long run must exercise.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Path {
-            $(#[doc = $says] $name,)+
+        pub enum CoveragePoint {
+            $(#[doc = $description] $name,)+
         }
 
-        impl Path {
-            /// All of them.
+        impl CoveragePoint {
+            /// All coverage points.
             pub const ALL: &'static [Self] = &[$(Self::$name),+];
 
-            /// In words.
-            pub const fn says(self) -> &'static str {
-                match self { $(Self::$name => $says),+ }
+            /// Returns a short description.
+            pub const fn description(self) -> &'static str {
+                match self { $(Self::$name => $description),+ }
             }
         }
     };
 }
 
-paths! {
+coverage_points! {
     MessageLost: "message lost",
     MessageDuplicated: "message duplicated",
-    MessageOvertaken: "message overtaken by a later one",
-    MessageDelayed: "message long delayed",
-    MessageCutOff: "message cut off by a partition",
+    MessageOvertaken: "message reordered",
+    MessageDelayed: "message severely delayed",
+    MessageCutOff: "message dropped by a partition",
     Partition: "partition",
     Heal: "partition healed",
-    ClockSkew: "clock off",
+    ClockSkew: "clock skewed",
     ClockJump: "clock jumped",
     KilledProcess: "process killed",
-    PowerLost: "power lost at any moment",
-    PowerLostInConsensusFiles: "power lost at an operation of the consensus files",
-    PowerLostInStorage: "power lost at an operation of storage",
-    PowerLostInRecovery: "power lost again while a node starts",
-    PowerLostInPool: "power lost before the pool's journal was synced",
-    StorageWriteLost: "restart without a write of storage that was not synced",
-    LogTorn: "restart with a torn log",
-    StateExecutedAgain: "restart that executed lost state again",
-    JournalTakenBack: "restart that took pooled transactions back",
-    LogTakenBack: "restart in the middle of a height, from the log",
-    NodeWiped: "validator set up again on empty disks",
-    ChainImported: "empty disk filled from another node's export",
-    SnapshotImported: "empty disk filled from another node's snapshot",
-    SnapshotAfterChange: "snapshot proved through a change of the set",
-    PowerLostInSnapshot: "power lost while a snapshot is imported",
+    PowerLost: "power lost between operations",
+    PowerLostInConsensusFiles: "power lost during an operation on the consensus files",
+    PowerLostInStorage: "power lost during a storage operation",
+    PowerLostInRecovery: "power lost again during startup",
+    PowerLostInPool: "power lost before the pool journal was synced",
+    StorageWriteLost: "restart that lost an unsynced storage write",
+    WalTorn: "restart with a torn WAL",
+    StateReplayed: "restart that re-executed blocks to rebuild the state",
+    JournalRestored: "restart that restored pooled transactions",
+    WalRestored: "restart that resumed a height from the WAL",
+    NodeWiped: "validator restarted on empty disks",
+    ChainImported: "chain imported from another node's export",
+    SnapshotImported: "snapshot imported from another node",
+    SnapshotAfterChange: "snapshot verified across a validator set change",
+    PowerLostInSnapshot: "power lost during a snapshot import",
     SignerSigned: "signature from a remote signer",
-    SignerRefused: "signature refused by a remote signer",
+    SignerRejected: "request rejected by a remote signer",
     SignerDown: "remote signer down",
-    PowerLostInSigner: "power lost at an operation of a remote signer's record",
-    SignerAnswerLost: "signature of a remote signer made and lost",
-    SignerBack: "remote signer back after its node had missed it",
-    SilentAtHeight: "height at which a validator may not sign",
-    Syncing: "node fell behind and fetched blocks",
+    PowerLostInSigner: "power lost while a remote signer wrote its sign state",
+    SignerResponseLost: "response of a remote signer lost",
+    SignerReconnected: "remote signer reconnected",
+    SigningDisabled: "signing disabled at a height",
+    Syncing: "node fell behind and started block sync",
     RoundAfterFirst: "block decided after the first round",
-    MissedTurn: "turn of a proposer missed",
+    MissedProposal: "proposer slot missed",
     TimeoutPropose: "timeout while waiting for a proposal",
     TimeoutPrevote: "timeout while waiting for prevotes",
     TimeoutPrecommit: "timeout while waiting for precommits",
-    CaughtUp: "block taken by catch-up",
-    CaughtUpTogether: "several fetched blocks in one commit",
+    CaughtUp: "block received through block sync",
+    CaughtUpTogether: "several synced blocks in one commit",
     SyncServed: "blocks served to another node",
-    SyncRequestFailed: "request for blocks that failed",
+    SyncRequestFailed: "block request failed",
     ReproposedBlock: "block proposed again in a later round",
-    InvalidProposalRefused: "invalid block refused",
-    FalseBytesRefused: "bytes refused that are not the block",
-    ClockSkewRefused: "proposal refused for its timestamp",
-    EvidenceStored: "evidence of a double signature stored",
+    InvalidProposalRejected: "invalid block rejected",
+    MismatchedBodyRejected: "mismatched block body rejected",
+    ClockSkewRejected: "proposal rejected for its timestamp",
+    EvidenceStored: "equivocation evidence stored",
     PeerReported: "peer reported",
     TransactionAcknowledged: "transaction acknowledged",
     Height: "height decided by the cluster",
     ValidatorAdded: "validator added by vote",
     ValidatorRemoved: "validator removed by vote",
-    ValidatorReweighed: "validator given another power by vote",
-    KeyChanged: "validator given another key by vote",
-    ChangeVotedDown: "change of the set voted down",
-    ChangeWaited: "change of the set that had to wait for another",
-    SmallSetChanged: "set below four changed by more than a third at once",
-    NodeJoined: "node that joined from nothing and reached the head",
-    NewcomerSigned: "block signed by a validator that was added",
-    NewKeySigned: "block signed with a key that took the place of another",
-    RemovedFollowed: "block followed by a validator that was removed",
-    LightClientFollowed: "client without trust that followed a change of the set",
-    SetChangedInStorm: "set changed while things broke",
-    WrongBeneficiaryRefused: "block refused that pays another than its proposer",
+    PowerChanged: "voting power changed by vote",
+    KeyChanged: "validator key replaced by vote",
+    ChangeVotedDown: "set change voted down",
+    ChangeQueued: "set change queued behind another",
+    SmallSetChanged: "set of fewer than four changed by more than a third at once",
+    NodeJoined: "new node synced to the head",
+    NewcomerSigned: "block signed by an added validator",
+    NewKeySigned: "block signed with a replacement key",
+    RemovedFollowed: "block followed by a removed validator",
+    LightClientFollowed: "light client followed a set change",
+    SetChangedDuringFaults: "set changed during a fault phase",
+    WrongBeneficiaryRejected: "block rejected for its beneficiary",
     EquivocatingProposer: "adversary: two proposals in one round",
     EquivocatingVoter: "adversary: two votes in one step",
-    InvalidStateRoot: "adversary: block with a false state root",
-    WithheldParts: "adversary: parts of a block withheld",
-    BadSignatures: "adversary: signature broken or forged",
-    Amnesia: "adversary: log and signing record forgotten",
-    FutureRounds: "adversary: votes for rounds and heights to come",
+    InvalidStateRoot: "adversary: invalid block",
+    WithheldParts: "adversary: block parts withheld",
+    BadSignatures: "adversary: signature corrupted or forged",
+    Amnesia: "adversary: WAL and sign state discarded",
+    FutureRounds: "adversary: votes for future rounds and heights",
     Garbage: "adversary: garbage sent",
-    FalseBeneficiary: "adversary: block that pays another",
-    Colluder: "adversary: two blocks for two halves, with accomplices",
+    FalseBeneficiary: "adversary: block that pays another validator",
+    Colluder: "adversary: coordinated equivocation",
 }
 
-/// Counts of [`Path`]s.
+/// The hit count of each [`CoveragePoint`].
 #[derive(Debug, Clone)]
 pub struct Coverage {
     counts: Vec<u64>,
@@ -106,38 +106,38 @@ pub struct Coverage {
 
 impl Default for Coverage {
     fn default() -> Self {
-        Self { counts: vec![0; Path::ALL.len()] }
+        Self { counts: vec![0; CoveragePoint::ALL.len()] }
     }
 }
 
 impl Coverage {
-    /// It was met.
-    pub fn hit(&mut self, path: Path) {
-        self.counts[path as usize] += 1;
+    /// Increments the count of a coverage point.
+    pub fn hit(&mut self, point: CoveragePoint) {
+        self.counts[point as usize] += 1;
     }
 
-    /// How often.
-    pub fn count(&self, path: Path) -> u64 {
-        self.counts[path as usize]
+    /// Returns the count of a coverage point.
+    pub fn count(&self, point: CoveragePoint) -> u64 {
+        self.counts[point as usize]
     }
 
-    /// Adds those of another run.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count += more;
         }
     }
 
-    /// Those that were never met.
-    pub fn missing(&self) -> Vec<Path> {
-        Path::ALL.iter().copied().filter(|path| self.count(*path) == 0).collect()
+    /// Returns the coverage points that were never hit.
+    pub fn missing(&self) -> Vec<CoveragePoint> {
+        CoveragePoint::ALL.iter().copied().filter(|point| self.count(*point) == 0).collect()
     }
 }
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for path in Path::ALL {
-            writeln!(f, "{:>12}  {}", self.count(*path), path.says())?;
+        for point in CoveragePoint::ALL {
+            writeln!(f, "{:>12}  {}", self.count(*point), point.description())?;
         }
         Ok(())
     }
@@ -148,14 +148,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_never_met_is_named() {
+    fn reports_points_that_were_never_hit() {
         let mut coverage = Coverage::default();
         let mut other = Coverage::default();
-        for path in &Path::ALL[1..] {
-            other.hit(*path);
+        for point in &CoveragePoint::ALL[1..] {
+            other.hit(*point);
         }
         coverage.add(&other);
-        assert_eq!(coverage.missing(), [Path::ALL[0]]);
+        assert_eq!(coverage.missing(), [CoveragePoint::ALL[0]]);
         assert!(coverage.to_string().contains("message lost"));
     }
 }

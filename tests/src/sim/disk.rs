@@ -1,35 +1,35 @@
-//! [`SharedFiles`]: the files of agreement of one node, which outlive its process.
+//! The in-memory consensus files of a node, which outlive its process.
 use parking_lot::Mutex;
 use pervade_consensus::{FileStore, MemoryStore, SplitMix64};
 use std::{io, sync::Arc};
 
-/// A [`MemoryStore`] that the node writes to and the simulation takes the power from.
+/// A [`MemoryStore`] that is shared between a node, which writes to it, and the simulation, which injects faults.
 #[derive(Debug, Clone, Default)]
 pub struct SharedFiles {
     store: Arc<Mutex<MemoryStore>>,
-    /// A disk that says it has synced and has not.
+    /// Whether syncs report success without making anything durable.
     ignores_syncs: bool,
 }
 
 impl SharedFiles {
-    /// No files. `ignores_syncs`: a disk that says it has synced and has not.
+    /// Creates an empty store. If `ignores_syncs` is set, syncs report success without making anything durable.
     pub fn new(ignores_syncs: bool) -> Self {
         Self { ignores_syncs, ..Self::default() }
     }
 
-    /// The `count`th operation from now on, and all after it, fail.
+    /// Makes every operation fail after `count` more operations.
     pub fn fail_after(&self, count: u64) {
         let mut store = self.store.lock();
         let from = store.operations().saturating_add(count);
         store.fail_from(from);
     }
 
-    /// The machine is back after a power loss.
+    /// Simulates a power loss, which drops or tears unsynced writes.
     pub fn lose_power(&self, seed: u64) {
         self.store.lock().lose_power(&mut SplitMix64::new(seed));
     }
 
-    /// The process is back after a kill: what it wrote is there, synced or not.
+    /// Simulates a killed process. All writes survive, whether or not they were synced.
     pub fn outlive_process(&self, seed: u64) {
         let mut store = self.store.lock();
         store.sync_all();

@@ -1,4 +1,4 @@
-//! Keys of validators, and the cheap signatures of most seeds.
+//! Validator keys, and the fast signature scheme that most seeds use.
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_consensus::{PublicKey, Secp256k1Signer, Secp256k1Verifier, Signature, Signer, Verifier};
@@ -7,65 +7,67 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-/// Validators of the largest cluster, nodes that may become validators, and one with a new key for an old account.
+/// The maximum number of nodes: seven genesis validators, two newcomers and [`SUCCESSOR`].
 pub const VALIDATORS_MAX: usize = 10;
-/// The node that takes over the seat of [`SUCCEEDED`] where the validators vote for a new key: another machine, with that key
-/// and a signing record of its own. The old one follows from then on.
+/// The node that takes over the seat of [`SUCCEEDED`] if the validators vote to replace its key. It is a separate host
+/// with its own key and sign state. The replaced node becomes a follower.
 pub const SUCCESSOR: usize = 9;
-/// The validator that gets a new key.
+/// The validator whose key can be replaced.
 pub const SUCCEEDED: usize = 0;
 
-/// What has one account, and one place in a set of validators, whichever key it has.
-pub fn seat(place: usize) -> usize {
-    if place == SUCCESSOR { SUCCEEDED } else { place }
+/// Returns a node's seat, which identifies its account in the validator set regardless of the consensus key.
+pub fn seat(node_id: usize) -> usize {
+    if node_id == SUCCESSOR { SUCCEEDED } else { node_id }
 }
 
 /// A validator's key and account.
 #[derive(Debug, Clone)]
 pub struct ValidatorKey {
-    /// The consensus key.
+    /// The secret consensus key.
     pub secret: B256,
-    /// Its public half: a point of the curve in every seed, since addresses are made from it.
+    /// The public key. It is a valid curve point under every scheme, because the address is derived from it.
     pub public_key: PublicKey,
-    /// Name in votes.
+    /// The consensus address, which identifies the validator in votes.
     pub address: Address,
-    /// Account that votes, and that fees of its blocks go to.
+    /// The account that votes in governance and receives the fees of the validator's blocks.
     pub account: Address,
     /// The account's key.
     pub account_key: PrivateKeySigner,
 }
 
-/// The keys of all clusters. Of a smaller one, the first.
+/// The keys of all nodes, by node ID. Smaller clusters use a prefix.
 pub static VALIDATOR_KEYS: LazyLock<Vec<ValidatorKey>> = LazyLock::new(|| (0..VALIDATORS_MAX).map(key).collect());
 
 fn key(index: usize) -> ValidatorKey {
     let secret = keccak256(format!("validator {index} of a simulation"));
     let public_key = Secp256k1Signer::new(&secret).expect("a hash is below the order of the curve").public_key();
-    let address = pervade_consensus::signing::consensus_address(&public_key).expect("the key is a point");
+    let address =
+        pervade_consensus::signing::consensus_address(&public_key).expect("the public key is a valid curve point");
     let account_key = keccak256(format!("account of validator {}", seat(index)));
     let account_key = PrivateKeySigner::from_bytes(&account_key).expect("a hash is below the order of the curve");
     ValidatorKey { secret, public_key, address, account: account_key.address(), account_key }
 }
 
-/// How a seed signs.
+/// The signature scheme of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scheme {
-    /// Keccak-256 of secret and digest. Checked by who knows all secrets: the simulation does, its adversaries do not look.
+    /// The Keccak-256 hash of the secret and the digest. Verifying it requires all secrets, which the adversaries do
+    /// not use.
     KeyedHash,
-    /// What production does.
+    /// The production scheme.
     Secp256k1,
 }
 
 impl Scheme {
-    /// A signer with this key.
+    /// Returns a signer for `key`.
     pub fn signer(self, key: &ValidatorKey) -> Box<dyn Signer> {
         match self {
             Self::KeyedHash => Box::new(KeyedHash { key: key.clone() }),
-            Self::Secp256k1 => Box::new(Secp256k1Signer::new(&key.secret).expect("it made the public key")),
+            Self::Secp256k1 => Box::new(Secp256k1Signer::new(&key.secret).expect("the secret is a valid key")),
         }
     }
 
-    /// A verifier for the keys of [`VALIDATOR_KEYS`].
+    /// Returns a verifier for the keys in [`VALIDATOR_KEYS`].
     pub fn verifier(self) -> Arc<dyn Verifier> {
         static SECP256K1: LazyLock<Arc<Secp256k1Verifier>> = LazyLock::new(Arc::default);
         match self {
@@ -81,7 +83,7 @@ struct KeyedHash {
 
 struct KeyedHashVerifier;
 
-/// Takes every signature for good: what a node without signature checks does.
+/// A verifier that accepts every signature, to simulate a node without signature checks.
 pub struct TrustingVerifier;
 
 impl Signer for KeyedHash {
@@ -113,7 +115,7 @@ fn keyed_hash(secret: &B256, digest: B256) -> Signature {
     let mut bytes = [27; 65];
     bytes[..32].copy_from_slice(hash.as_slice());
     bytes[32..64].copy_from_slice(digest.as_slice());
-    // The form that signatures have: `s` in the lower half.
+    // Mimic a canonical signature, whose `s` is in the lower half of the range.
     bytes[32] &= 0x3f;
     Signature::from(bytes)
 }
@@ -123,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_schemes_take_their_own_signatures_and_no_others() {
+    fn both_schemes_accept_only_valid_signatures() {
         for scheme in [Scheme::KeyedHash, Scheme::Secp256k1] {
             let [first, second] = [&VALIDATOR_KEYS[0], &VALIDATOR_KEYS[1]];
             let (digest, verifier) = (keccak256("message"), scheme.verifier());

@@ -1,23 +1,24 @@
-//! A client that trusts nobody follows a run's validators from the genesis to the head.
+//! Checks that a light client can follow a run's validator set from genesis to the head.
 use super::world::World;
 use alloy_primitives::B256;
 use pervade_chainspec::decode_validator_set;
 use pervade_light::{CommitCertificate, LightState, LightStep};
 use pervade_storage::Storage;
 
-/// More changes than a run has.
+/// An upper bound on the number of validator set changes in a run.
 const CHANGES_MAX: usize = 1_000;
 
-/// Walks over the headers where the set changes, as a node's storage has them, to its head. Answers the number of changes.
+/// Advances a light client through every validator set change in a node's storage, and then to the head. Returns the
+/// number of changes.
 ///
 /// # Errors
-/// What the client would not believe.
+/// Returns an error if data is missing or the light client rejects it.
 pub(super) fn walk(world: &World, storage: &Storage) -> Result<usize, String> {
     let genesis = &world.genesis.spec;
     let validators = genesis.pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default();
     let (header, hash) = (genesis.genesis_header(), genesis.genesis_hash());
-    let named = B256::from_slice(&header.extra_data);
-    let mut state = LightState::begin(0, hash, named, &validators).map_err(|error| error.to_string())?;
+    let set_hash = B256::from_slice(&header.extra_data);
+    let mut state = LightState::from_trusted(0, hash, set_hash, &validators).map_err(|error| error.to_string())?;
     let head = storage.head().number();
     let changes = storage.validator_changes(1, head, CHANGES_MAX).map_err(|error| error.to_string())?;
     for change in &changes {
@@ -31,7 +32,7 @@ pub(super) fn walk(world: &World, storage: &Storage) -> Result<usize, String> {
 }
 
 fn step(storage: &Storage, height: u64) -> Result<LightStep, String> {
-    let missing = || format!("block {height} or its certificate is not there");
+    let missing = || format!("block {height} or its certificate is missing");
     let header = storage.header(height).map_err(|error| error.to_string())?.ok_or_else(missing)?;
     let certificate = storage.certificate(height).map_err(|error| error.to_string())?.ok_or_else(missing)?;
     let certificate = CommitCertificate::decode_exact(&certificate).map_err(|error| error.to_string())?;

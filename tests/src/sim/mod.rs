@@ -1,20 +1,21 @@
-//! A whole cluster in one thread: production's agreement, execution, storage and pool; everything around them made up.
+//! A deterministic simulator that runs a whole cluster in one thread. Consensus, execution, storage and the transaction
+//! pool are production code. Their environment is simulated.
 //!
 //! ```text
-//!   seed ──► Plan: size, adversaries, which faults                 Oracle: what must hold, said independently
+//!   seed ──► Plan: size, adversaries, faults                       Oracle: checks the invariants independently
 //!              │                                                       ▲ decisions, messages, states, restarts
-//!   Schedule ──┴─► Simulation ──► Node: process on disks ──────────────┘
-//!     ▲   one queue of events        │ Machine, ClusterLedger, Storage, TxPool
+//!   Schedule ──┴─► Simulation ──► SimNode: a process and its disks ────┘
+//!     ▲   one event queue            │ Machine, ClusterLedger, Storage, TxPool
 //!     └───────────── Network ◄───────┘ Clock, SharedFiles, MemoryDisk, MemoryJournal
 //!                      ▲
-//!                 Adversary: between a machine and the network
+//!                 Adversary: between a state machine and the network
 //! ```
-//! - Everything that happens is decided by the seed. The same seed gives the same trace, to the byte.
-//! - Of production, what is replaced is what cannot be had a thousand times a minute: RocksDB, the files, the sockets, the
-//!   clocks, the threads. Everything that decides what is written when, and what a restart makes of it, is production's.
-//! - [`Coverage`] counts each fault and each way out of one. What a long run never met fails it.
+//! - The seed determines everything that happens. The same seed produces a byte-identical trace.
+//! - RocksDB, files, sockets, clocks and threads are replaced, because they are too slow for thousands of runs. The
+//!   code that decides what to write, when to write it and how to recover is unchanged.
+//! - [`Coverage`] counts each fault and recovery path. A long run fails if any of them is never exercised.
 //!
-//! Not here: RocksDB itself, which `powerloss` tears, and sockets: tests of real processes.
+//! RocksDB and sockets are covered by tests of real processes instead, such as those in `powerloss` and `cluster`.
 mod actions;
 pub mod ballot;
 pub mod byzantine;
@@ -40,8 +41,8 @@ pub mod simulation;
 pub mod trace;
 mod world;
 
-pub use coverage::{Coverage, Path};
+pub use coverage::{Coverage, CoveragePoint};
 pub use plan::Mutant;
 pub use report::{Report, run_seeds};
-pub use simulation::{Outcome, run};
+pub use simulation::{SeedOutcome, run};
 pub use trace::Trace;

@@ -1,32 +1,32 @@
-//! [`Network`]: what becomes of a message.
+//! The simulated network, which drops, duplicates, delays and reorders messages.
 use super::{
-    coverage::{Coverage, Path},
+    coverage::{Coverage, CoveragePoint},
     random::Random,
     schedule::{MILLISECOND, Micros},
 };
 
-/// How bad all links are.
+/// The quality of all links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Weather {
-    /// Messages of a thousand that are lost.
+pub struct LinkConditions {
+    /// The probability, per mille, that a message is lost.
     pub loss: u64,
-    /// Messages of a thousand that come twice.
+    /// The probability, per mille, that a message is delivered twice.
     pub duplication: u64,
-    /// Messages of a thousand that take up to [`Self::delay_max`] ten times over.
+    /// The probability, per mille, that a message's delay is multiplied by up to ten.
     pub stragglers: u64,
-    /// Shortest way.
+    /// The minimum delay.
     pub delay_min: Micros,
-    /// Longest way. The wider the span, the more messages overtake each other.
+    /// The maximum normal delay. A wider range reorders more messages.
     pub delay_max: Micros,
 }
 
-impl Weather {
-    /// A good network of one city.
-    pub const CALM: Self =
+impl LinkConditions {
+    /// A reliable network with the latency of a metropolitan area.
+    pub const HEALTHY: Self =
         Self { loss: 0, duplication: 0, stragglers: 0, delay_min: MILLISECOND, delay_max: 5 * MILLISECOND };
 
-    /// Some bad one.
-    pub fn stormy(random: &mut Random) -> Self {
+    /// Returns randomly degraded conditions.
+    pub fn degraded(random: &mut Random) -> Self {
         let delay_min = random.between(1, 10) * MILLISECOND;
         Self {
             loss: *random.pick(&[0, 10, 50, 200]),
@@ -38,45 +38,45 @@ impl Weather {
     }
 }
 
-/// The links between nodes, of which some may be cut.
+/// The links between the nodes.
 #[derive(Debug)]
 pub struct Network {
-    /// How bad they are.
-    pub weather: Weather,
-    /// Which side each node is on; messages between sides are lost.
+    /// The current quality of the links.
+    pub conditions: LinkConditions,
+    /// The side of the partition that each node is on. Messages between sides are dropped.
     sides: Option<Vec<u8>>,
-    /// Time at which the last message of each link arrives, to see that messages overtake each other.
+    /// The latest arrival time on each link, which is used to detect reordering.
     last_arrival: Vec<Micros>,
     nodes: usize,
 }
 
 impl Network {
-    /// A good network.
+    /// Creates a healthy network.
     pub fn new(nodes: usize) -> Self {
-        Self { weather: Weather::CALM, sides: None, last_arrival: vec![0; nodes * nodes], nodes }
+        Self { conditions: LinkConditions::HEALTHY, sides: None, last_arrival: vec![0; nodes * nodes], nodes }
     }
 
-    /// Cuts the links between sides.
+    /// Partitions the network. `sides` assigns a side to each node.
     pub fn partition(&mut self, sides: Vec<u8>) {
         self.sides = Some(sides);
     }
 
-    /// All links are there again.
+    /// Heals the partition.
     pub fn heal(&mut self) {
         self.sides = None;
     }
 
-    /// Whether some are cut.
+    /// Returns whether the network is partitioned.
     pub fn is_partitioned(&self) -> bool {
         self.sides.is_some()
     }
 
-    /// Whether messages get from one to the other.
+    /// Returns whether two nodes are on the same side.
     pub fn connects(&self, from: usize, to: usize) -> bool {
         self.sides.as_ref().is_none_or(|sides| sides[from] == sides[to])
     }
 
-    /// How long a message is on its way, for each time it arrives.
+    /// Returns the delay of each delivery of a message. The result is empty if the message is lost.
     pub fn send(
         &mut self,
         now: Micros,
@@ -86,22 +86,22 @@ impl Network {
         coverage: &mut Coverage,
     ) -> Vec<Micros> {
         if !self.connects(from, to) {
-            coverage.hit(Path::MessageCutOff);
+            coverage.hit(CoveragePoint::MessageCutOff);
             return Vec::new();
         }
-        if random.per_mille(self.weather.loss) {
-            coverage.hit(Path::MessageLost);
+        if random.per_mille(self.conditions.loss) {
+            coverage.hit(CoveragePoint::MessageLost);
             return Vec::new();
         }
         let mut delays = vec![self.delay(random, coverage)];
-        if random.per_mille(self.weather.duplication) {
-            coverage.hit(Path::MessageDuplicated);
+        if random.per_mille(self.conditions.duplication) {
+            coverage.hit(CoveragePoint::MessageDuplicated);
             delays.push(self.delay(random, coverage));
         }
         let last = &mut self.last_arrival[from * self.nodes + to];
         for delay in &delays {
             if now + delay < *last {
-                coverage.hit(Path::MessageOvertaken);
+                coverage.hit(CoveragePoint::MessageOvertaken);
             }
             *last = (*last).max(now + delay);
         }
@@ -109,9 +109,9 @@ impl Network {
     }
 
     fn delay(&self, random: &mut Random, coverage: &mut Coverage) -> Micros {
-        let delay = random.between(self.weather.delay_min, self.weather.delay_max);
-        if random.per_mille(self.weather.stragglers) {
-            coverage.hit(Path::MessageDelayed);
+        let delay = random.between(self.conditions.delay_min, self.conditions.delay_max);
+        if random.per_mille(self.conditions.stragglers) {
+            coverage.hit(CoveragePoint::MessageDelayed);
             return delay * random.between(2, 10);
         }
         delay
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weather_and_cuts_decide_what_arrives() {
+    fn conditions_and_partitions_determine_delivery() {
         let (mut random, mut coverage) = (Random::new(3), Coverage::default());
         let mut network = Network::new(3);
         assert_eq!(network.send(0, 0, 1, &mut random, &mut coverage).len(), 1);
@@ -131,14 +131,20 @@ mod tests {
         assert_eq!(network.send(0, 0, 1, &mut random, &mut coverage).len(), 1);
         assert!(network.send(0, 0, 2, &mut random, &mut coverage).is_empty());
         network.heal();
-        network.weather = Weather { loss: 1_000, ..Weather::CALM };
+        network.conditions = LinkConditions { loss: 1_000, ..LinkConditions::HEALTHY };
         assert!(network.send(0, 0, 2, &mut random, &mut coverage).is_empty());
-        network.weather = Weather { duplication: 1_000, stragglers: 1_000, delay_max: 90_000, ..Weather::CALM };
+        network.conditions =
+            LinkConditions { duplication: 1_000, stragglers: 1_000, delay_max: 90_000, ..LinkConditions::HEALTHY };
         for _ in 0..50 {
             assert_eq!(network.send(0, 0, 2, &mut random, &mut coverage).len(), 2);
         }
-        for path in [Path::MessageLost, Path::MessageCutOff, Path::MessageDuplicated, Path::MessageOvertaken] {
-            assert!(coverage.count(path) > 0, "{path:?}");
+        for point in [
+            CoveragePoint::MessageLost,
+            CoveragePoint::MessageCutOff,
+            CoveragePoint::MessageDuplicated,
+            CoveragePoint::MessageOvertaken,
+        ] {
+            assert!(coverage.count(point) > 0, "{point:?}");
         }
     }
 }

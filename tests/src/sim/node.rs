@@ -1,29 +1,31 @@
-//! [`Node`]: one machine with its disks, and the process that comes and goes on it.
+//! A simulated host, with its disks and its node process.
 //!
 //! ```text
-//!   what outlives the process     consensus files, storage, journal, clock
-//!   the process                   Machine ─actions─► files, ClusterLedger, TxPool, network
-//!                                    ▲ events ◄──────────┘
+//!   survives a crash    consensus files, storage, journal, clock
+//!   the process         Machine ─actions─► files, ClusterLedger, TxPool, network
+//!                          ▲ events ◄──────────┘
 //! ```
-//! All of the process is production's. What is written here is what production's runtime does between its parts: see
-//! [`super::actions`].
+//! The process consists of production components. This module and [`super::actions`] replace the runtime that connects
+//! them.
 use super::{
-    byzantine::{Adversary, Tools},
+    byzantine::{Adversary, AdversaryContext},
     clock::Clock,
-    coverage::Path,
+    coverage::CoveragePoint,
     disk::SharedFiles,
     keys::{VALIDATOR_KEYS, ValidatorKey},
     light,
     oracle::Invariant,
     plan::Mutant,
     schedule::{MILLISECOND, Micros, SECOND},
-    signer::{Link, RemoteSigner},
-    world::{Happening, Packet, World},
+    signer::{RemoteSigner, SignerLink},
+    world::{Packet, SimEvent, World},
 };
 use crate::trace;
 use alloy_eips::eip2718::Encodable2718;
 use parking_lot::Mutex;
-use pervade_consensus::{ConsensusFiles, Event, Machine, MissingRecord, Now, PeerId, Settings, Signer, StartHeight};
+use pervade_consensus::{
+    ConsensusFiles, ConsensusSettings, Event, Machine, MissingSignState, Now, PeerId, Signer, StartHeight,
+};
 use pervade_evm_ext::TransactionSource;
 use pervade_node::ledger::{ClusterLedger, Ledger};
 use pervade_storage::{HistoryMode, MemoryDisk, Storage, StorageError, StorageOptions};
@@ -36,81 +38,81 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-/// Of a thousand times that heads are told, those at which waiting transactions are told again.
-const TELLS_AGAIN_PER_MILLE: u64 = 250;
-/// Heights that a wiped validator is told not to sign, above the cluster's.
-const SILENT_HEIGHTS: u64 = 3;
+/// The probability, per mille, that a head announcement also rebroadcasts the pending transactions.
+const REBROADCAST_PER_MILLE: u64 = 250;
+/// The number of heights above the cluster's head for which a wiped validator may not sign.
+const NO_SIGNING_HEIGHTS: u64 = 3;
 
-/// One machine of the cluster.
-pub struct Node {
-    /// Its place in the cluster.
-    pub place: usize,
-    /// Its wall clock.
+/// One host of the cluster.
+pub struct SimNode {
+    /// The node's index in the cluster.
+    pub node_id: usize,
+    /// The host's wall clock.
     pub clock: Clock,
     pub(super) key: &'static ValidatorKey,
     pub(super) signer: Box<dyn Signer>,
     pub(super) adversary: Option<Box<dyn Adversary>>,
     files: SharedFiles,
-    /// Has its key and signing record, if the node has not.
+    /// The remote signer that holds the key and the sign state, if any.
     pub(super) remote: Option<Arc<Mutex<RemoteSigner>>>,
     pub(super) disk: MemoryDisk,
-    /// It lacks old blocks.
-    pub(super) began_with_snapshot: bool,
+    /// Whether the node started from a snapshot and therefore lacks old blocks.
+    pub(super) from_snapshot: bool,
     journal: MemoryJournal,
     history: HistoryMode,
-    /// Counts starts.
+    /// The incarnation of the process, which is incremented by each crash.
     run: u32,
     pub(super) process: Option<Process>,
-    missing_record: MissingRecord,
-    /// Its disks are about to fail, at some operation.
-    pub(super) is_doomed: bool,
-    /// Somebody has set it up: from the beginning, or when it is to become a validator.
+    missing_state: MissingSignState,
+    /// Whether a power loss is scheduled for an upcoming disk operation.
+    pub(super) power_loss_due: bool,
+    /// Whether the node exists. Newcomers are set up when they are proposed as validators.
     pub is_set_up: bool,
 }
 
-/// What a crash ends.
+/// The volatile state of a node, which is lost in a crash.
 pub(super) struct Process {
     pub(super) machine: Machine,
     pub(super) files: Arc<Mutex<ConsensusFiles>>,
     pub(super) ledger: ClusterLedger,
     pub(super) pool: TxPool,
-    /// Of gossip messages and requests that came in.
+    /// The counter that assigns IDs to incoming gossip messages and requests.
     pub(super) next_id: u64,
-    /// Requests of others that wait for an answer: who, its run, its id.
+    /// The unanswered requests from peers, each with the peer's node ID, incarnation and request ID.
     pub(super) requests: BTreeMap<u64, (usize, u32, u64)>,
-    /// The alarm that counts.
+    /// The time of the most recently set alarm.
     pub(super) alarm_at_ms: Option<u64>,
 }
 
-/// How a process ends.
+/// The way in which a process crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
-    /// What it wrote is there, synced or not.
+    /// The process is killed. All writes survive.
     Killed,
-    /// What was not synced is there, lost or torn.
+    /// The host loses power. Unsynced writes survive, are lost or are torn.
     PowerLost,
 }
 
-/// What a client hears of its transaction.
+/// The result of submitting a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Submitted {
-    /// It is accepted: it will be in a block.
+    /// The transaction was durably accepted, and must eventually be included.
     Acknowledged,
-    /// The node has it, or a block has.
+    /// The transaction is already in the pool or in a block.
     Known,
-    /// Nothing, or that it is not accepted.
-    NotTaken,
+    /// The transaction was rejected, or the node did not respond.
+    NotAccepted,
 }
 
-/// The name that nodes have for each other.
-pub fn peer_id(place: usize) -> PeerId {
-    PeerId::new(vec![b'n', place as u8])
+/// Returns the peer ID of a node.
+pub fn peer_id(node_id: usize) -> PeerId {
+    PeerId::new(vec![b'n', node_id as u8])
 }
 
-impl Node {
-    /// A machine that was never started.
-    pub fn new(place: usize, world: &World) -> Self {
-        let key = &VALIDATOR_KEYS[place];
+impl SimNode {
+    /// Creates a node that has never been started.
+    pub fn new(node_id: usize, world: &World) -> Self {
+        let key = &VALIDATOR_KEYS[node_id];
         let no_sync = world.plan.mutant == Some(Mutant::NoSync);
         let (disk, journal) = (world.genesis.disk(), MemoryJournal::default());
         if no_sync {
@@ -118,63 +120,67 @@ impl Node {
             journal.ignore_syncs();
         }
         Self {
-            place,
+            node_id,
             clock: Clock::default(),
             key,
             signer: world.scheme().signer(key),
-            adversary: world.plan.adversaries[place].map(|kind| kind.adversary()),
+            adversary: world.plan.adversaries[node_id].map(|kind| kind.adversary()),
             files: SharedFiles::new(no_sync),
-            remote: world.plan.signers.contains(&place).then(|| Arc::new(Mutex::new(RemoteSigner::new(place, world)))),
+            remote: world
+                .plan
+                .signers
+                .contains(&node_id)
+                .then(|| Arc::new(Mutex::new(RemoteSigner::new(node_id, world)))),
             disk,
-            began_with_snapshot: false,
+            from_snapshot: false,
             journal,
             history: HistoryMode::Window { blocks: world.plan.history_blocks },
             run: 0,
             process: None,
-            missing_record: MissingRecord::Create { silent_through: 0 },
-            is_doomed: false,
-            is_set_up: place < world.plan.validators,
+            missing_state: MissingSignState::Create { low_watermark: 0 },
+            power_loss_due: false,
+            is_set_up: node_id < world.plan.validators,
         }
     }
 
-    /// Whether its process is there.
+    /// Returns whether the process is running.
     pub fn is_up(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Whether it keeps to the protocol.
+    /// Returns whether the node follows the protocol.
     pub fn is_honest(&self) -> bool {
         self.adversary.is_none()
     }
 
-    /// Its run, for what may not outlive it.
+    /// Returns the incarnation of the process, which is used to discard events from before a crash.
     pub(super) fn run(&self) -> u32 {
         self.run
     }
 
-    /// Height of its head; 0 while it is down.
+    /// Returns the height of the head, or 0 while the node is down.
     pub fn height(&self) -> u64 {
         self.process.as_ref().map_or(0, |process| process.ledger.ledger().head().number())
     }
 
-    /// Its storage, while it is up.
+    /// Returns the storage while the node is running.
     pub(super) fn storage(&self) -> Option<&Storage> {
         self.process.as_ref().map(|process| process.ledger.ledger().storage())
     }
 
-    /// A client that trusts nobody follows the chain from its storage.
-    pub fn show_light_client(&self, world: &mut World) {
+    /// Verifies the node's chain with a light client.
+    pub fn check_light_client(&self, world: &mut World) {
         let Some(storage) = self.storage() else { return };
         match light::walk(world, storage) {
             Ok(0) => {}
-            Ok(_) => world.coverage.hit(Path::LightClientFollowed),
-            Err(reason) => {
-                world.oracle.violated(Invariant::Validity, format!("a light client at node {}: {reason}", self.place))
-            }
+            Ok(_) => world.coverage.hit(CoveragePoint::LightClientFollowed),
+            Err(reason) => world
+                .oracle
+                .violated(Invariant::Validity, format!("light client failed at node {}: {reason}", self.node_id)),
         }
     }
 
-    /// Where its machine is, for a failure's report.
+    /// Describes the node's state for a failure report.
     pub fn status(&self) -> String {
         match &self.process {
             None => "down".into(),
@@ -201,7 +207,7 @@ impl Node {
         Now { monotonic_ms: at / MILLISECOND, unix_ms: self.clock.unix_ms(at) }
     }
 
-    /// Starts the process on what the disks have.
+    /// Starts the process from the contents of its disks.
     pub fn start(&mut self, world: &mut World) {
         if self.process.is_some() {
             return;
@@ -209,27 +215,27 @@ impl Node {
         match self.open(world) {
             Ok(process) => {
                 let head = process.ledger.ledger().head();
-                trace!(world, "n{} starts at height {}", self.place, head.number());
+                trace!(world, "n{} starts at height {}", self.node_id, head.number());
                 if self.is_honest() {
-                    world.oracle.restarted(self.place, head.number(), head.hash);
+                    world.oracle.restarted(self.node_id, head.number(), head.hash);
                 }
-                self.missing_record = MissingRecord::Refuse;
+                self.missing_state = MissingSignState::Fail;
                 self.process = Some(process);
-                world.broadcast(self.place, &Packet::Head(head.number()));
+                world.broadcast(self.node_id, &Packet::Head(head.number()));
                 let start = self.start_height();
                 self.handle(world, start);
-                self.tell_of_work(world);
+                self.notify_pending_work(world);
             }
-            Err(reason) if self.is_doomed => {
-                trace!(world, "n{} loses power while it starts: {reason}", self.place);
-                world.coverage.hit(Path::PowerLostInRecovery);
+            Err(reason) if self.power_loss_due => {
+                trace!(world, "n{} loses power during startup: {reason}", self.node_id);
+                world.coverage.hit(CoveragePoint::PowerLostInRecovery);
                 self.lose_power(world);
-                world.schedule.after(SECOND, Happening::Start { node: self.place });
+                world.schedule.after(SECOND, SimEvent::Start { node: self.node_id });
             }
             Err(reason) => {
-                trace!(world, "n{} does not start: {reason}", self.place);
+                trace!(world, "n{} fails to start: {reason}", self.node_id);
                 if self.is_honest() {
-                    world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {reason}", self.place));
+                    world.oracle.violated(Invariant::HonestNodesWork, format!("node {}: {reason}", self.node_id));
                 }
             }
         }
@@ -244,34 +250,34 @@ impl Node {
         let spec = &world.genesis.spec;
         let storage = self.open_storage(world).map_err(|error| error.to_string())?;
         if storage.blocks_to_replay().is_some() {
-            world.coverage.hit(Path::StateExecutedAgain);
+            world.coverage.hit(CoveragePoint::StateReplayed);
         }
         let ledger = Ledger::open(spec.clone(), storage.clone()).map_err(|error| error.to_string())?;
         let pool = TxPool::open_in_memory(&self.journal, spec.clone(), storage, PoolConfig::default())
             .map_err(|error| error.to_string())?;
         let status = pool.status();
         if status.pending + status.queued > 0 {
-            world.coverage.hit(Path::JournalTakenBack);
+            world.coverage.hit(CoveragePoint::JournalRestored);
         }
         let store = Box::new(self.files.clone());
         let key = self.remote.is_none().then_some(&self.key.public_key);
         let (files, recovered) =
-            ConsensusFiles::open(store, &world.chain, key, self.missing_record).map_err(|error| error.to_string())?;
-        if !recovered.log.records.is_empty() && recovered.log.height > ledger.head().number() {
-            world.coverage.hit(Path::LogTakenBack);
+            ConsensusFiles::open(store, &world.chain, key, self.missing_state).map_err(|error| error.to_string())?;
+        if !recovered.wal.records.is_empty() && recovered.wal.height > ledger.head().number() {
+            world.coverage.hit(CoveragePoint::WalRestored);
         }
-        if recovered.log.torn_bytes > 0 {
-            world.coverage.hit(Path::LogTorn);
+        if recovered.wal.torn_bytes > 0 {
+            world.coverage.hit(CoveragePoint::WalTorn);
         }
         let pervade = spec.pervade().ok_or("the chain has no validators")?;
-        let settings = Settings {
+        let settings = ConsensusSettings {
             chain: world.chain,
             block_period_ms: pervade.block_period_ms,
             empty_block_period_ms: pervade.empty_block_period_ms,
             seed: world.random.number(),
         };
         let files = Arc::new(Mutex::new(files));
-        let machine = match self.remote.clone().map(|signer| Link { signer, files: files.clone() }) {
+        let machine = match self.remote.clone().map(|signer| SignerLink { signer, files: files.clone() }) {
             Some(link) => Machine::with_signer(settings, Box::new(link), world.verifier(), recovered),
             None => Machine::new(settings, Some(world.scheme().signer(self.key)), world.verifier(), recovered),
         };
@@ -286,7 +292,7 @@ impl Node {
         })
     }
 
-    /// The event that begins the height after the head.
+    /// Returns the event that starts the height after the head.
     pub(super) fn start_height(&self) -> Event {
         let (height, parent_timestamp_s, validators) = match &self.process {
             None => (0, 0, Vec::new()),
@@ -299,16 +305,16 @@ impl Node {
         Event::StartHeight(StartHeight { height, parent_timestamp_s, validators })
     }
 
-    /// Ends the process.
+    /// Crashes the process.
     pub fn crash(&mut self, world: &mut World, crash: Crash) {
         if self.process.take().is_none() {
             return;
         }
         self.run += 1;
-        trace!(world, "n{} crashes: {crash:?}", self.place);
+        trace!(world, "n{} crashes: {crash:?}", self.node_id);
         match crash {
             Crash::Killed => {
-                self.is_doomed = false;
+                self.power_loss_due = false;
                 self.files.outlive_process(world.random.number());
                 self.disk.restart(usize::MAX);
                 self.journal.restart(usize::MAX);
@@ -318,21 +324,21 @@ impl Node {
     }
 
     fn lose_power(&mut self, world: &mut World) {
-        self.is_doomed = false;
+        self.power_loss_due = false;
         let (writes, transactions) = (self.disk.unsynced_writes(), self.journal.unsynced());
         let kept = world.random.index(writes + 1);
         if kept < writes {
-            world.coverage.hit(Path::StorageWriteLost);
+            world.coverage.hit(CoveragePoint::StorageWriteLost);
         }
         self.disk.restart(kept);
         self.journal.restart(world.random.index(transactions + 1));
         self.files.lose_power(world.random.number());
     }
 
-    /// At a coming operation of one of its disks the power is lost.
-    pub fn doom(&mut self, world: &mut World, in_storage: bool, operation: u64) {
-        self.is_doomed = true;
-        trace!(world, "n{} will lose power at operation {operation}, storage: {in_storage}", self.place);
+    /// Schedules a power loss after `operation` more operations on the storage or the consensus files.
+    pub fn schedule_power_loss(&mut self, world: &mut World, in_storage: bool, operation: u64) {
+        self.power_loss_due = true;
+        trace!(world, "n{} will lose power at operation {operation}, storage: {in_storage}", self.node_id);
         if in_storage {
             self.disk.fail_from(self.disk.operations() + operation);
         } else {
@@ -340,97 +346,97 @@ impl Node {
         }
     }
 
-    /// A new machine takes its place: the same key, empty disks. Who set it up knows how far the key may have signed.
-    /// Answers that height.
+    /// Replaces the host with one that has the same key and empty disks. Returns the height through which signing is
+    /// disabled.
     pub fn wipe(&mut self, world: &mut World) -> u64 {
         self.crash(world, Crash::PowerLost);
         self.files = SharedFiles::new(false);
-        (self.disk, self.began_with_snapshot) = (world.genesis.disk(), false);
+        (self.disk, self.from_snapshot) = (world.genesis.disk(), false);
         self.journal = MemoryJournal::default();
-        let silent_through = world.oracle.height() + SILENT_HEIGHTS;
-        self.missing_record = MissingRecord::Create { silent_through };
-        world.oracle.wiped(self.place);
-        world.coverage.hit(Path::NodeWiped);
-        trace!(world, "n{} begins with empty disks, silent through {silent_through}", self.place);
-        silent_through
+        let low_watermark = world.oracle.height() + NO_SIGNING_HEIGHTS;
+        self.missing_state = MissingSignState::Create { low_watermark };
+        world.oracle.wiped(self.node_id);
+        world.coverage.hit(CoveragePoint::NodeWiped);
+        trace!(world, "n{} is wiped, signing disabled through {low_watermark}", self.node_id);
+        low_watermark
     }
 
-    /// It starts again without its log: only its remote signer knows what it has signed. Answers how far it may be silent.
-    pub(super) fn lose_log(&mut self, world: &mut World) -> u64 {
-        trace!(world, "n{} loses its log", self.place);
-        self.forget(world);
-        world.oracle.height() + SILENT_HEIGHTS
+    /// Restarts without the WAL but with the remote sign state. Returns the last height at which the node may not sign.
+    pub(super) fn lose_wal(&mut self, world: &mut World) -> u64 {
+        trace!(world, "n{} loses its WAL", self.node_id);
+        self.discard_consensus_files(world);
+        world.oracle.height() + NO_SIGNING_HEIGHTS
     }
 
-    /// Its process starts again and remembers no signature.
-    pub(super) fn forget(&mut self, world: &mut World) {
+    /// Restarts the process without its WAL and local sign state.
+    pub(super) fn discard_consensus_files(&mut self, world: &mut World) {
         self.crash(world, Crash::Killed);
         self.files = SharedFiles::new(false);
-        self.missing_record = MissingRecord::Create { silent_through: 0 };
-        world.schedule.after(MILLISECOND, Happening::Start { node: self.place });
+        self.missing_state = MissingSignState::Create { low_watermark: 0 };
+        world.schedule.after(MILLISECOND, SimEvent::Start { node: self.node_id });
     }
 
-    /// A client hands in a transaction.
-    pub fn submit(&mut self, world: &mut World, encoded: &[u8], power_goes: bool) -> Submitted {
-        let Some(process) = &self.process else { return Submitted::NotTaken };
+    /// Submits a transaction. If `loses_power` is set, power is lost before the journal is synced.
+    pub fn submit(&mut self, world: &mut World, encoded: &[u8], loses_power: bool) -> Submitted {
+        let Some(process) = &self.process else { return Submitted::NotAccepted };
         let ticket = match process.pool.admit(encoded) {
             Ok((_, ticket)) => ticket,
             Err(PoolError::AlreadyKnown | PoolError::NonceTooLow { .. }) => return Submitted::Known,
-            Err(_) => return Submitted::NotTaken,
+            Err(_) => return Submitted::NotAccepted,
         };
-        if power_goes {
-            world.coverage.hit(Path::PowerLostInPool);
+        if loses_power {
+            world.coverage.hit(CoveragePoint::PowerLostInPool);
             self.crash(world, Crash::PowerLost);
-            return Submitted::NotTaken;
+            return Submitted::NotAccepted;
         }
-        let durable = finished(process.pool.durable(ticket)).is_some_and(|result| result.is_ok());
-        world.broadcast(self.place, &Packet::Transaction(encoded.to_vec().into()));
-        self.tell_of_work(world);
-        if durable { Submitted::Acknowledged } else { Submitted::NotTaken }
+        let durable = poll_once(process.pool.durable(ticket)).is_some_and(|result| result.is_ok());
+        world.broadcast(self.node_id, &Packet::Transaction(encoded.to_vec().into()));
+        self.notify_pending_work(world);
+        if durable { Submitted::Acknowledged } else { Submitted::NotAccepted }
     }
 
-    /// Its disks do not fail after all.
-    pub fn spare(&mut self) {
+    /// Cancels the scheduled disk and signer faults.
+    pub fn cancel_faults(&mut self) {
         if let Some(signer) = &self.remote {
-            signer.lock().spare();
+            signer.lock().cancel_faults();
         }
-        if self.is_doomed {
-            self.is_doomed = false;
+        if self.power_loss_due {
+            self.power_loss_due = false;
             self.disk.fail_from(u64::MAX);
             self.files.fail_after(u64::MAX);
         }
     }
 
-    /// A transaction came over the network.
+    /// Handles a transaction from a peer.
     pub fn receive_transaction(&mut self, world: &mut World, encoded: &[u8]) {
         if let Some(process) = &self.process
             && process.pool.admit(encoded).is_ok()
         {
-            self.tell_of_work(world);
+            self.notify_pending_work(world);
         }
     }
 
-    /// Tells the others its head, and now and then what waits in its pool: whoever proposes may have missed it.
-    pub fn tell(&mut self, world: &mut World) {
+    /// Broadcasts the head, and sometimes the pending transactions, which the proposer may have missed.
+    pub fn announce(&mut self, world: &mut World) {
         let Some(process) = &self.process else { return };
-        world.broadcast(self.place, &Packet::Head(self.height()));
-        if self.adversary.is_some() || !world.random.per_mille(TELLS_AGAIN_PER_MILLE) {
+        world.broadcast(self.node_id, &Packet::Head(self.height()));
+        if self.adversary.is_some() || !world.random.per_mille(REBROADCAST_PER_MILLE) {
             return;
         }
         let mut waiting = process.pool.best(Some(0));
         while let Some(candidate) = waiting.next() {
-            world.broadcast(self.place, &Packet::Transaction(candidate.transaction.encoded_2718().into()));
+            world.broadcast(self.node_id, &Packet::Transaction(candidate.transaction.encoded_2718().into()));
         }
     }
 
-    /// Tells the machine that a block would not be empty, if it would not.
-    pub(super) fn tell_of_work(&mut self, world: &mut World) {
+    /// Notifies the state machine if the pool has pending transactions.
+    pub(super) fn notify_pending_work(&mut self, world: &mut World) {
         if self.process.as_ref().is_some_and(|process| process.pool.status().pending > 0) {
             self.handle(world, Event::WorkPending);
         }
     }
 
-    /// Gives the machine an event, and does what it wants.
+    /// Passes an event to the state machine and executes the resulting actions.
     pub fn handle(&mut self, world: &mut World, event: Event) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {
@@ -449,31 +455,31 @@ impl Node {
         }
     }
 
-    /// What the adversary of this node has at hand.
+    /// Calls `callback` with this node's adversary, if it has one.
     pub(super) fn with_adversary<T>(
         &mut self,
         world: &mut World,
-        ask: impl FnOnce(&mut dyn Adversary, &mut Tools<'_>) -> T,
+        callback: impl FnOnce(&mut dyn Adversary, &mut AdversaryContext<'_>) -> T,
     ) -> Option<T> {
         let World { random, coverage, plan, chain, .. } = world;
         let adversary = self.adversary.as_deref_mut()?;
-        let (key, signer, accomplices) = (self.key, &*self.signer, plan.accomplices());
-        let mut tools = Tools {
+        let (key, signer, colluders) = (self.key, &*self.signer, plan.colluders());
+        let mut context = AdversaryContext {
             random,
             coverage,
             key,
             signer,
             chain: *chain,
             nodes: plan.nodes,
-            own: self.place,
-            accomplices: &accomplices,
+            own: self.node_id,
+            colluders: &colluders,
         };
-        Some(ask(adversary, &mut tools))
+        Some(callback(adversary, &mut context))
     }
 }
 
-/// The result of a future that has nothing to wait for.
-fn finished<T>(future: impl Future<Output = T>) -> Option<T> {
+/// Polls a future once and returns its output if it is ready.
+fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => Some(result),
         Poll::Pending => None,

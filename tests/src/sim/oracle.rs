@@ -1,16 +1,16 @@
-//! [`Oracle`]: what must hold whatever happens, said without the production code's help.
+//! Checks the safety and liveness invariants independently of the production code.
 //!
-//! | invariant | how it is seen |
+//! | Invariant | Check |
 //! |---|---|
-//! | agreement | the first honest decision of a height is the decision; every other must be the same |
-//! | validity | blocks follow each other, hold transactions that somebody signed, once each, in order, pay who proposed them, and name the next set; the certificate has good signatures of more than two thirds of the set that votes have led to |
-//! | equal states | every honest node has the same root after a block, and the balances that a plain model computes |
-//! | no double signing | an honest key signs one message for a height, round and step, over all its restarts |
-//! | nothing lost | a node starts again with every block it has told others of; acknowledged transactions get into blocks |
-//! | progress | see [`super::simulation`]: so long after the world is whole again, every honest node decides |
+//! | Agreement | Every honest decision at a height equals the first one. |
+//! | Validity | Blocks form a chain, include known transactions once and in order, pay their proposer and commit to the next set. Certificates have valid signatures from a quorum of the elected set. |
+//! | Equal states | All honest nodes have the same state root after a block, and their balances match the model. |
+//! | No double signing | An honest key signs one message per height, round and step, across restarts. |
+//! | Nothing lost | A node restarts with every block that it announced, and acknowledged transactions are included. |
+//! | Progress | Every honest node decides blocks within a bounded time after the faults end. See [`super::simulation`]. |
 use super::{
     chain::SignedTransaction,
-    coverage::Path,
+    coverage::CoveragePoint,
     electorate::{self, Electorate},
     keys::{SUCCESSOR, VALIDATOR_KEYS, ValidatorKey},
     model::Model,
@@ -26,67 +26,69 @@ use std::{
     sync::Arc,
 };
 
-/// A broken invariant.
+/// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// What was seen.
-    pub seen: String,
+    /// A description of the violation.
+    pub details: String,
 }
 
-/// What must hold.
+/// A property that must hold in every run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
-    /// No two honest nodes decide different blocks of one height.
+    /// No two honest nodes decide different blocks at the same height.
     Agreement,
-    /// What is decided may be decided.
+    /// Every decided block and its certificate are valid.
     Validity,
-    /// Honest nodes have the same state after the same block, and it is the right one.
+    /// Honest nodes have the same, correct state after each block.
     EqualStates,
-    /// An honest key signs once for each step.
+    /// An honest key signs at most one message per step.
     NoDoubleSigning,
-    /// What was acknowledged stays.
+    /// Acknowledged transactions and announced blocks are never lost.
     NothingLost,
-    /// Honest nodes get on when the world is whole.
+    /// Honest nodes decide blocks once the faults have ended.
     Progress,
-    /// An honest node is able to start again and to go on, and is accused of nothing.
+    /// Honest nodes restart and run without errors, and are never accused of misbehavior.
     HonestNodesWork,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.invariant, self.seen)
+        write!(f, "{:?}: {}", self.invariant, self.details)
     }
 }
 
-/// What an honest key has said in one step of a round: a proposal (step 0) or a vote (1, 2).
-type Said = BTreeMap<(Address, u64, u32, u8), (B256, Option<u32>)>;
+/// The content that each honest key signed, by address, height, round and step. Step 0 is the proposal, and steps 1 and
+/// 2 are the votes.
+type SignedMessages = BTreeMap<(Address, u64, u32, u8), (B256, Option<u32>)>;
 
-/// Watches the honest nodes of one run.
+/// The observer that checks the honest nodes of one run.
 pub struct Oracle {
-    /// Nodes at places from here on begin without power.
+    /// The number of genesis validators. Nodes with higher IDs start without voting power.
     validators: usize,
     honest: BTreeSet<Address>,
     chain_id: u64,
     genesis_hash: B256,
     verifier: Arc<dyn Verifier>,
-    /// Hash and state root of each decided block, from block 1 on.
+    /// The hash and state root of each decided block, starting at block 1.
     decided: Vec<(B256, B256)>,
     timestamp_s: u64,
     model: Model,
-    said: Said,
-    /// Highest block that each node has told of.
-    told: Vec<u64>,
-    /// Nodes that begin without power and were seen at the head.
+    messages: SignedMessages,
+    /// The highest block that each node has announced.
+    announced_heads: Vec<u64>,
+    /// The newcomers that have reached the head.
     joined: BTreeSet<usize>,
-    /// With the node that did it.
+    /// The acknowledged transactions, with the node that acknowledged each.
     acknowledged: BTreeMap<B256, usize>,
     violation: Option<Violation>,
 }
 
 impl Oracle {
-    /// For a cluster of so many nodes, of which the first are validators, and these (by place) are honest.
+    /// Creates an oracle for `nodes` nodes, of which the first `validators` form the genesis set. `honest` lists the
+    /// IDs of the honest nodes.
     pub fn new(
         nodes: usize,
         validators: usize,
@@ -105,65 +107,65 @@ impl Oracle {
             decided: Vec::new(),
             timestamp_s: genesis_timestamp_s,
             model: Model::new(validators),
-            said: Said::new(),
-            told: vec![0; nodes],
+            messages: SignedMessages::new(),
+            announced_heads: vec![0; nodes],
             joined: BTreeSet::new(),
             acknowledged: BTreeMap::new(),
             violation: None,
         }
     }
 
-    /// The first violation.
+    /// Returns the first violation.
     pub fn violation(&self) -> Option<&Violation> {
         self.violation.as_ref()
     }
 
-    /// Notes a violation; the first one counts.
-    pub fn violated(&mut self, invariant: Invariant, seen: String) {
-        self.violation.get_or_insert(Violation { invariant, seen });
+    /// Records a violation, unless one has already been recorded.
+    pub fn violated(&mut self, invariant: Invariant, details: String) {
+        self.violation.get_or_insert(Violation { invariant, details });
     }
 
-    /// Height of the highest decided block.
+    /// Returns the height of the highest decided block.
     pub fn height(&self) -> u64 {
         self.decided.len() as u64
     }
 
-    /// Who validates, as the decided blocks have it.
+    /// Returns the governance model after the decided blocks.
     pub fn electorate(&self) -> &Electorate {
         self.model.electorate()
     }
 
-    /// A validator's account has signed this.
+    /// Registers a signed governance transaction.
     pub fn announced(&mut self, signed: &SignedTransaction) {
         self.model.announced(signed);
     }
 
-    /// Transactions in decided blocks.
+    /// Returns the number of transactions in decided blocks.
     pub fn transactions(&self) -> usize {
         self.model.transactions()
     }
 
-    /// An honest node hands these bytes to the network.
+    /// Checks a message that an honest node publishes.
     pub fn published(&mut self, bytes: &[u8]) {
         let Some((&[_, kind, _, _], mut rest)) = bytes.split_first_chunk::<4>() else { return };
         match kind {
             1 => {
                 if let Ok(vote) = SignedVote::decode(&mut rest) {
-                    let place = (vote.validator, vote.height, vote.round, vote.kind as u8);
-                    self.signed(place, (vote.block_hash, None));
+                    let position = (vote.validator, vote.height, vote.round, vote.kind as u8);
+                    self.signed(position, (vote.block_hash, None));
                 }
             }
             2 => {
                 if let Ok(proposal) = SignedProposal::decode(&mut rest) {
-                    let place = (proposal.proposer, proposal.height, proposal.round, 0);
-                    self.signed(place, (proposal.block_hash, proposal.polka_round));
+                    let position = (proposal.proposer, proposal.height, proposal.round, 0);
+                    self.signed(position, (proposal.block_hash, proposal.polka_round));
                 }
             }
             _ => {}
         }
     }
 
-    /// A remote signer has signed this, whether its node learns of it or not.
+    /// Checks a statement that a remote signer signed, even if its node never receives the signature.
     pub fn signer_signed(&mut self, validator: Address, statement: Statement) {
         match statement {
             Statement::Proposal { height, round, polka_round, block_hash } => {
@@ -176,31 +178,31 @@ impl Oracle {
         }
     }
 
-    fn signed(&mut self, place: (Address, u64, u32, u8), what: (B256, Option<u32>)) {
-        // What others have signed is passed on, too.
-        if !self.honest.contains(&place.0) {
+    fn signed(&mut self, position: (Address, u64, u32, u8), content: (B256, Option<u32>)) {
+        // Honest nodes also relay messages that Byzantine validators signed.
+        if !self.honest.contains(&position.0) {
             return;
         }
-        let before = *self.said.entry(place).or_insert(what);
-        if before != what {
-            let (validator, height, round, step) = place;
+        let before = *self.messages.entry(position).or_insert(content);
+        if before != content {
+            let (validator, height, round, step) = position;
             let step = ["proposal", "prevote", "precommit"].get(usize::from(step)).copied().unwrap_or("vote");
-            let seen = format!(
+            let details = format!(
                 "{validator} signed two {step}s at height {height}, round {round}: {} and {}",
-                before.0, what.0
+                before.0, content.0
             );
-            self.violated(Invariant::NoDoubleSigning, seen);
+            self.violated(Invariant::NoDoubleSigning, details);
         }
     }
 
-    /// A node decided a block, and has it on disk. Answers what was met with it.
+    /// Checks a block that a node has decided and stored. Returns the coverage points that the decision hit.
     pub fn decided(
         &mut self,
         node: usize,
         executed: &ExecutedBlock,
         certificate: &CommitCertificate,
         state: &StateView,
-    ) -> Vec<Path> {
+    ) -> Vec<CoveragePoint> {
         let block = &executed.block;
         let (height, hash, root) = (block.number(), block.hash, state.state_root());
         if let Err(reason) = self.check_certificate(height, hash, certificate) {
@@ -208,46 +210,46 @@ impl Oracle {
         }
         if state.number() != height || root != block.header().state_root {
             let header_root = block.header().state_root;
-            let seen = format!("node {node} has root {root} after block {height}, its header says {header_root}");
-            self.violated(Invariant::EqualStates, seen);
+            let details = format!("node {node} has root {root} after block {height}, but the header has {header_root}");
+            self.violated(Invariant::EqualStates, details);
         }
-        self.told[node] = self.told[node].max(height);
+        self.announced_heads[node] = self.announced_heads[node].max(height);
         if let Some((decided, state_root)) = height.checked_sub(1).and_then(|index| self.decided.get(index as usize)) {
             let (decided, state_root) = (*decided, *state_root);
             if decided != hash {
-                let seen = format!("node {node} decided {hash} at height {height}, others {decided}");
-                self.violated(Invariant::Agreement, seen);
+                let details = format!("node {node} decided {hash} at height {height}, but others decided {decided}");
+                self.violated(Invariant::Agreement, details);
             } else if state_root != root {
-                let seen = format!("node {node} has root {root} after block {height}, others {state_root}");
-                self.violated(Invariant::EqualStates, seen);
+                let details = format!("node {node} has root {root} after block {height}, but others have {state_root}");
+                self.violated(Invariant::EqualStates, details);
             }
-            return self.met_by(node, height);
+            return self.membership_hits(node, height);
         }
         self.first_decision(node, executed, certificate, state);
-        let mut met = self.model.electorate_mut().take_met();
-        met.push(Path::Height);
+        let mut hits = self.model.electorate_mut().take_hits();
+        hits.push(CoveragePoint::Height);
         let newcomers = &VALIDATOR_KEYS[self.validators..SUCCESSOR];
         if newcomers.iter().any(|key| has_signed(certificate, key)) {
-            met.push(Path::NewcomerSigned);
+            hits.push(CoveragePoint::NewcomerSigned);
         }
         if has_signed(certificate, &VALIDATOR_KEYS[SUCCESSOR]) {
-            met.push(Path::NewKeySigned);
+            hits.push(CoveragePoint::NewKeySigned);
         }
-        met.extend(self.met_by(node, height));
-        met
+        hits.extend(self.membership_hits(node, height));
+        hits
     }
 
-    /// What a node's decision shows that may have no power.
-    fn met_by(&mut self, node: usize, height: u64) -> Vec<Path> {
+    /// Returns the coverage points for a decision by a removed validator or a newcomer.
+    fn membership_hits(&mut self, node: usize, height: u64) -> Vec<CoveragePoint> {
         let electorate = self.model.electorate();
-        let mut met = Vec::new();
+        let mut hits = Vec::new();
         if !electorate.deciding(height).contains_key(&node) && electorate.was_member(node, height) {
-            met.push(Path::RemovedFollowed);
+            hits.push(CoveragePoint::RemovedFollowed);
         }
         if node >= self.validators && height == self.height() && self.joined.insert(node) {
-            met.push(Path::NodeJoined);
+            hits.push(CoveragePoint::NodeJoined);
         }
-        met
+        hits
     }
 
     fn first_decision(
@@ -260,8 +262,9 @@ impl Oracle {
         let (header, height, hash) = (executed.block.header(), executed.block.number(), executed.block.hash);
         let parent = self.decided.last().map_or(self.genesis_hash, |(hash, _)| *hash);
         if height != self.height() + 1 || header.parent_hash != parent {
-            let seen = format!("node {node} decided block {height} on {}, after {parent}", header.parent_hash);
-            self.violated(Invariant::Validity, seen);
+            let details =
+                format!("node {node} decided block {height} with parent {}, expected {parent}", header.parent_hash);
+            self.violated(Invariant::Validity, details);
         }
         if header.timestamp < self.timestamp_s {
             self.violated(Invariant::Validity, format!("block {height} is older than its parent"));
@@ -278,26 +281,32 @@ impl Oracle {
         self.decided.push((hash, state.state_root()));
     }
 
-    /// The header names the set of the next block, and pays one whose turn it was.
+    /// Checks that the header commits to the next block's set and pays the proposer of some round.
     fn check_set_and_proposer(&self, header: &Header, decided_round: u32) -> Result<(), String> {
         let (electorate, height) = (self.model.electorate(), header.number);
         let next = electorate::set_hash(electorate.deciding(height + 1));
         if header.extra_data[..] != next[..] {
-            return Err(format!("it names the set {}, votes have led to {next}", header.extra_data));
+            return Err(format!("the header commits to set {}, expected {next}", header.extra_data));
         }
         let members = electorate.deciding(height);
         let mut proposers = (0..=decided_round).map(|round| electorate::proposer(members, height, round));
         if !proposers.any(|account| account == header.beneficiary) {
-            return Err(format!("it pays {}, whose turn it was in no round up to {decided_round}", header.beneficiary));
+            return Err(format!(
+                "beneficiary {} is not the proposer of any round up to {decided_round}",
+                header.beneficiary
+            ));
         }
         Ok(())
     }
 
-    /// More than two thirds of the power of the height's set, each with a signature of
-    /// `"pervade:vote:v1" 0 | chain id | genesis | height | round | 2 | hash`.
+    /// Checks that more than two thirds of the height's voting power signed `"pervade:vote:v1" 0 | chain id | genesis |
+    /// height | round | 2 | hash`.
     fn check_certificate(&self, height: u64, hash: B256, certificate: &CommitCertificate) -> Result<(), String> {
         if (certificate.height, certificate.block_hash) != (height, hash) {
-            return Err(format!("it is for height {}, block {}", certificate.height, certificate.block_hash));
+            return Err(format!(
+                "the certificate is for height {}, block {}",
+                certificate.height, certificate.block_hash
+            ));
         }
         let mut message = b"pervade:vote:v1\0".to_vec();
         message.extend(self.chain_id.to_be_bytes());
@@ -310,63 +319,64 @@ impl Oracle {
         let members = self.model.electorate().deciding(height);
         let mut signers = electorate::Members::new();
         for signed in &certificate.signatures {
-            let member = members.iter().find(|(place, _)| VALIDATOR_KEYS[**place].address == signed.address);
-            let (place, power) = member.ok_or_else(|| format!("{} is no validator", signed.address))?;
-            if !self.verifier.verify(digest, &signed.signature, &VALIDATOR_KEYS[*place].public_key) {
-                return Err(format!("{} did not sign it", signed.address));
+            let member = members.iter().find(|(node_id, _)| VALIDATOR_KEYS[**node_id].address == signed.address);
+            let (node_id, power) = member.ok_or_else(|| format!("{} is not a validator", signed.address))?;
+            if !self.verifier.verify(digest, &signed.signature, &VALIDATOR_KEYS[*node_id].public_key) {
+                return Err(format!("invalid signature from {}", signed.address));
             }
-            signers.insert(*place, *power);
+            signers.insert(*node_id, *power);
         }
         let (signed, total) = (electorate::total(&signers), electorate::total(members));
         if signed * 3 <= total * 2 {
-            return Err(format!("{signed} of {total} signed it"));
+            return Err(format!("only {signed} of {total} voting power signed"));
         }
         Ok(())
     }
 
-    /// A node is up again, with this head.
+    /// Checks the head with which a node has restarted.
     pub fn restarted(&mut self, node: usize, height: u64, hash: B256) {
-        if height < self.told[node] {
-            let seen = format!("node {node} had told of block {}, and starts again at {height}", self.told[node]);
-            self.violated(Invariant::NothingLost, seen);
+        if height < self.announced_heads[node] {
+            let details =
+                format!("node {node} announced block {}, but restarted at {height}", self.announced_heads[node]);
+            self.violated(Invariant::NothingLost, details);
         }
         if let Some((decided, _)) = height.checked_sub(1).and_then(|index| self.decided.get(index as usize))
             && *decided != hash
         {
-            let seen = format!("node {node} starts again with block {height} {hash}, decided was {decided}");
-            self.violated(Invariant::NothingLost, seen);
+            let details = format!("node {node} restarted with {hash} at height {height}, but {decided} was decided");
+            self.violated(Invariant::NothingLost, details);
         }
     }
 
-    /// A node's disks were replaced by empty ones: nobody expects it to remember.
+    /// Releases a wiped node from its earlier announcements and acknowledgments.
     pub fn wiped(&mut self, node: usize) {
-        self.told[node] = 0;
+        self.announced_heads[node] = 0;
         self.acknowledged.retain(|_, by| *by != node);
     }
 
-    /// Evidence against a validator was stored.
+    /// Checks that stored evidence does not accuse an honest validator.
     pub fn accused(&mut self, validator: &Address) {
         if self.honest.contains(validator) {
-            self.violated(Invariant::HonestNodesWork, format!("there is evidence against the honest {validator}"));
+            self.violated(Invariant::HonestNodesWork, format!("evidence accuses honest validator {validator}"));
         }
     }
 
-    /// A client was told by a node that its transaction is accepted.
+    /// Records that a node acknowledged a transaction.
     pub fn acknowledged(&mut self, node: usize, hash: B256) {
         self.acknowledged.insert(hash, node);
     }
 
-    /// Whether a block has it.
+    /// Returns whether a transaction is in a block.
     pub fn includes(&self, hash: &B256) -> bool {
         self.model.includes(hash)
     }
 
-    /// Whether it is acknowledged and in no block yet.
+    /// Returns whether a transaction is acknowledged but not yet in a block.
     pub fn is_outstanding(&self, hash: &B256) -> bool {
         self.acknowledged.contains_key(hash) && !self.model.includes(hash)
     }
 
-    /// Acknowledged transactions that no block has yet.
+    /// Returns the number of acknowledged transactions that are not yet in a block.
     pub fn outstanding(&self) -> usize {
         self.acknowledged.keys().filter(|hash| !self.model.includes(hash)).count()
     }

@@ -1,38 +1,38 @@
-//! [`Plan`]: what a seed puts a cluster through.
+//! Derives the cluster configuration and the enabled faults from a seed.
 use super::{
-    byzantine::Kind,
+    byzantine::AdversaryKind,
     keys::{SUCCESSOR, Scheme, VALIDATORS_MAX},
     random::Random,
     schedule::{MILLISECOND, Micros, SECOND},
 };
 
-/// Heights that every honest node decides in a run, at least.
+/// The minimum number of heights that every honest node decides in a run.
 pub const HEIGHTS_MIN: u64 = 30;
-/// One seed in so many signs with secp256k1.
+/// On average, one in this many seeds signs with secp256k1.
 const SECP256K1_ONE_IN: u64 = 100;
-/// Nodes that may become validators, where the set changes.
+/// The number of extra nodes that may become validators in runs that change the set.
 const NEWCOMERS: usize = 2;
-/// One seed in so many has seven validators.
+/// On average, one in this many seeds has seven validators.
 const SEVEN_NODES_ONE_IN: u64 = 4;
-/// Honest nodes of a thousand that have a remote signer, in the seeds that have any.
+/// The probability, per mille, that an honest node has a remote signer, in seeds that enable them.
 const SIGNERS_PER_MILLE: u64 = 600;
 
-/// A broken build, to see that it is caught.
+/// A deliberate bug that the oracle is expected to detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutant {
-    /// No sync of any disk does anything.
+    /// Syncs have no effect.
     NoSync,
-    /// Every signature is good.
+    /// Every signature is accepted.
     SignaturesUnchecked,
-    /// One Byzantine validator more than agreement can bear.
+    /// There is one more Byzantine validator than consensus tolerates.
     OneTooMany,
 }
 
 impl Mutant {
-    /// All of them.
+    /// All mutants.
     pub const ALL: [Self; 3] = [Self::NoSync, Self::SignaturesUnchecked, Self::OneTooMany];
 
-    /// Name on the command line.
+    /// Returns the name used on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::NoSync => "no-sync",
@@ -42,65 +42,68 @@ impl Mutant {
     }
 }
 
-/// Which faults a seed has, and how often. Not every seed has all: some are only met where others are not in the way.
+/// The configuration of one run. Each seed enables only some faults, because certain paths are only reached when other
+/// faults are absent.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Validators of the genesis, at the first places: 4 or 7.
+    /// The number of genesis validators, either 4 or 7. They have the lowest node IDs.
     pub validators: usize,
-    /// Places of nodes: those of the validators, and where the set changes all others. See [`Plan::uses`].
+    /// The number of node IDs, some of which may be unused. See [`Plan::uses`].
     pub nodes: usize,
-    /// What each of them is; `None` is honest.
-    pub adversaries: Vec<Option<Kind>>,
-    /// Places of the honest nodes whose key is with a remote signer.
+    /// The adversary of each node, or `None` if the node is honest.
+    pub adversaries: Vec<Option<AdversaryKind>>,
+    /// The IDs of the honest nodes that use a remote signer.
     pub signers: Vec<usize>,
-    /// How they sign.
+    /// The signature scheme.
     pub scheme: Scheme,
-    /// Whether links lose, repeat and delay.
-    pub storms: bool,
-    /// Whether links are cut.
+    /// Whether links drop, duplicate and delay messages.
+    pub link_faults: bool,
+    /// Whether the network is partitioned.
     pub partitions: bool,
     /// Whether nodes crash.
     pub crashes: bool,
-    /// Whether clocks are off.
+    /// Whether clocks are skewed.
     pub clocks: bool,
-    /// Whether the set of validators changes.
+    /// Whether the validator set changes.
     pub changes: bool,
-    /// Mean time between two faults, while there are any.
+    /// The mean time between faults during a fault phase.
     pub fault_period: Micros,
-    /// Mean time between two transactions.
+    /// The mean time between transactions.
     pub client_period: Micros,
-    /// Blocks whose state is kept.
+    /// The number of recent blocks whose state is retained.
     pub history_blocks: u64,
-    /// What is broken on purpose.
+    /// The deliberate bug, if any.
     pub mutant: Option<Mutant>,
 }
 
 impl Plan {
-    /// The plan of a seed.
+    /// Draws a random plan.
     pub fn new(random: &mut Random, mutant: Option<Mutant>) -> Self {
         let validators = if random.below(SEVEN_NODES_ONE_IN) == 0 { 7 } else { 4 };
         let faulty_max = (validators - 1) / 3;
         let count = match mutant {
             Some(Mutant::OneTooMany) => faulty_max + 1,
             Some(Mutant::SignaturesUnchecked) => faulty_max,
-            // More than a third have none: then validators can be set up anew, and clocks be far off.
+            // More than a third of the seeds have no adversary, which leaves a fault budget for wipes and large clock
+            // skew.
             _ => random.index(2 * faulty_max + 1).saturating_sub(faulty_max - 1).min(faulty_max),
         };
         let flags = random.number();
         let changes = flags & 64 != 0 && mutant.is_none();
         let nodes = if changes { VALIDATORS_MAX } else { validators };
         let mut adversaries = vec![None; nodes];
-        let mut places: Vec<_> = (0..validators).collect();
-        random.shuffle(&mut places);
-        for place in places.into_iter().take(count) {
-            adversaries[place] = Some(match mutant {
-                Some(Mutant::SignaturesUnchecked) => Kind::BadSignatures,
-                Some(Mutant::OneTooMany) => Kind::Colluder,
-                _ => *random.pick(&Kind::ALL),
+        let mut node_ids: Vec<_> = (0..validators).collect();
+        random.shuffle(&mut node_ids);
+        for node_id in node_ids.into_iter().take(count) {
+            adversaries[node_id] = Some(match mutant {
+                Some(Mutant::SignaturesUnchecked) => AdversaryKind::BadSignatures,
+                Some(Mutant::OneTooMany) => AdversaryKind::Colluder,
+                _ => *random.pick(&AdversaryKind::ALL),
             });
         }
-        let has_signer =
-            |place: &usize| flags & 128 != 0 && adversaries[*place].is_none() && random.per_mille(SIGNERS_PER_MILLE);
+        let has_signer = |node_id: &usize| {
+            flags & 128 != 0 && adversaries[*node_id].is_none() && random.per_mille(SIGNERS_PER_MILLE)
+        };
         let signers = (0..nodes).filter(has_signer).collect();
         let no_sync = mutant == Some(Mutant::NoSync);
         Self {
@@ -109,7 +112,7 @@ impl Plan {
             adversaries,
             signers,
             scheme: if random.below(SECP256K1_ONE_IN) == 0 { Scheme::Secp256k1 } else { Scheme::KeyedHash },
-            storms: flags & 3 != 0,
+            link_faults: flags & 3 != 0,
             partitions: flags & 4 != 0,
             crashes: flags & 24 != 0 || no_sync,
             clocks: flags & 32 != 0,
@@ -121,37 +124,37 @@ impl Plan {
         }
     }
 
-    /// Whether there is a node at a place: a validator, one that may become one, or the one with a new key for an old account.
-    pub fn uses(&self, place: usize) -> bool {
-        place < self.validators || (self.changes && (place < self.validators + NEWCOMERS || place == SUCCESSOR))
+    /// Returns whether a node ID is in use by a genesis validator, a newcomer or [`SUCCESSOR`].
+    pub fn uses(&self, node_id: usize) -> bool {
+        node_id < self.validators || (self.changes && (node_id < self.validators + NEWCOMERS || node_id == SUCCESSOR))
     }
 
-    /// Validators of the genesis that may be down or deaf at a time without stopping the others.
-    pub fn spare(&self) -> usize {
+    /// Returns the number of honest genesis validators that can fail at once without stopping consensus.
+    pub fn fault_budget(&self) -> usize {
         ((self.validators - 1) / 3).saturating_sub(self.adversaries.iter().flatten().count())
     }
 
-    /// Places of those who lie.
-    pub fn liars(&self) -> Vec<usize> {
-        self.places(Option::is_some)
+    /// Returns the IDs of the Byzantine nodes.
+    pub fn byzantine(&self) -> Vec<usize> {
+        self.node_ids(Option::is_some)
     }
 
-    /// Places of those who lie together.
-    pub fn accomplices(&self) -> Vec<usize> {
-        self.places(|kind| *kind == Some(Kind::Colluder))
+    /// Returns the IDs of the colluding nodes.
+    pub fn colluders(&self) -> Vec<usize> {
+        self.node_ids(|kind| *kind == Some(AdversaryKind::Colluder))
     }
 
-    fn places(&self, is_one: impl Fn(&Option<Kind>) -> bool) -> Vec<usize> {
-        self.adversaries.iter().enumerate().filter(|(_, kind)| is_one(kind)).map(|(place, _)| place).collect()
+    fn node_ids(&self, predicate: impl Fn(&Option<AdversaryKind>) -> bool) -> Vec<usize> {
+        self.adversaries.iter().enumerate().filter(|(_, kind)| predicate(kind)).map(|(node_id, _)| node_id).collect()
     }
 
-    /// Places of honest nodes.
+    /// Returns the IDs of the honest nodes.
     pub fn honest(&self) -> impl Iterator<Item = usize> + '_ {
-        self.adversaries.iter().enumerate().filter(|(_, kind)| kind.is_none()).map(|(place, _)| place)
+        self.adversaries.iter().enumerate().filter(|(_, kind)| kind.is_none()).map(|(node_id, _)| node_id)
     }
 
-    /// How long a time with faults lasts.
-    pub fn storm_length(random: &mut Random) -> Micros {
+    /// Draws the duration of a fault phase.
+    pub fn fault_phase_length(random: &mut Random) -> Micros {
         random.between(1, 6) * SECOND
     }
 }

@@ -1,25 +1,25 @@
-//! [`Random`]: every decision of a run, from one seed.
+//! The seeded random number generator behind every choice in a run.
 
-/// xoshiro256** (Blackman and Vigna, 2018), seeded through SplitMix64. Written out here, so that a seed means the same
-/// whatever version a library has.
+/// A xoshiro256** generator (Blackman and Vigna, 2018), seeded through SplitMix64. It is implemented here so that seeds
+/// do not depend on a library version.
 #[derive(Debug, Clone)]
 pub struct Random {
     state: [u64; 4],
 }
 
 impl Random {
-    /// The numbers of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         let mut mixed = seed;
         Self { state: std::array::from_fn(|_| split_mix(&mut mixed)) }
     }
 
-    /// An independent stream: what is drawn from it does not move this one.
+    /// Returns an independent generator. Drawing from it does not advance this one.
     pub fn stream(&self, label: u64) -> Self {
         Self::new(self.state[0] ^ self.state[2].rotate_left(32) ^ label.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
-    /// Any number.
+    /// Returns a random `u64`.
     pub fn number(&mut self) -> u64 {
         let result = self.state[1].wrapping_mul(5).rotate_left(7).wrapping_mul(9);
         let shifted = self.state[1] << 17;
@@ -32,32 +32,32 @@ impl Random {
         result
     }
 
-    /// A number below `end`; 0 if that is 0.
+    /// Returns a number less than `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         if end == 0 { 0 } else { ((u128::from(self.number()) * u128::from(end)) >> 64) as u64 }
     }
 
-    /// A number of `first..=last`.
+    /// Returns a number in `first..=last`.
     pub fn between(&mut self, first: u64, last: u64) -> u64 {
         first + self.below(last.saturating_sub(first) + 1)
     }
 
-    /// A place in something of that length.
+    /// Returns an index less than `length`, or 0 if `length` is 0.
     pub fn index(&mut self, length: usize) -> usize {
         self.below(length as u64) as usize
     }
 
-    /// True so many times in a thousand.
+    /// Returns `true` with a probability of `chances` in 1,000.
     pub fn per_mille(&mut self, chances: u64) -> bool {
         self.below(1_000) < chances
     }
 
-    /// One of these.
+    /// Returns a random element.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[self.index(from.len())]
     }
 
-    /// In some other order.
+    /// Shuffles a slice in place.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, self.index(last + 1));
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_always_means_the_same_numbers() {
+    fn same_seed_produces_same_numbers() {
         let mut random = Random::new(7);
         let numbers: Vec<_> = (0..3).map(|_| random.number()).collect();
         let mut again = Random::new(7);

@@ -1,5 +1,5 @@
-//! Many seeds, on all cores, and what came of them.
-use super::{Coverage, Mutant, Outcome, Path, Trace, run};
+//! Runs many seeds in parallel and summarizes the results.
+use super::{Coverage, CoveragePoint, Mutant, SeedOutcome, Trace, run};
 use std::{
     fmt,
     num::NonZeroUsize,
@@ -12,35 +12,35 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Failures that are kept with their traces.
+/// The maximum number of failures that are kept with their traces.
 const FAILURES_MAX: usize = 3;
-/// A line on the error output after so many seeds: a minute or so.
-const TELL_SEEDS: u64 = 500;
-/// From so many seeds on, each path must have been met.
+/// The number of seeds between progress lines on stderr, which is roughly a minute's worth.
+const PROGRESS_SEEDS: u64 = 500;
+/// The number of seeds from which every coverage point must be hit.
 pub const COVERAGE_SEEDS_MIN: u64 = 200;
 
-/// What came of some seeds.
+/// The combined results of a range of seeds.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Seeds that were run.
+    /// The number of seeds that were run.
     pub seeds: u64,
-    /// Blocks that their clusters decided.
+    /// The total number of decided blocks.
     pub heights: u64,
-    /// Transactions in them.
+    /// The total number of included transactions.
     pub transactions: u64,
-    /// Simulated time, seconds.
+    /// The total simulated time in seconds.
     pub simulated_s: u64,
-    /// What was met.
+    /// The combined coverage counts.
     pub coverage: Coverage,
-    /// Seeds that failed.
+    /// The number of seeds that failed.
     pub failed: u64,
-    /// The first of them.
-    pub failures: Vec<Outcome>,
-    /// How long it took.
+    /// The outcomes of the first failed seeds.
+    pub failures: Vec<SeedOutcome>,
+    /// The elapsed wall-clock time.
     pub elapsed: Duration,
 }
 
-/// Runs the seeds of a range on all cores, or until `deadline` has passed. Stops at the first failures.
+/// Runs a range of seeds on all cores. Stops early when `deadline` passes or several seeds have failed.
 pub fn run_seeds(seeds: Range<u64>, mutant: Option<Mutant>, deadline: Option<Duration>) -> Report {
     let started = Instant::now();
     let next = AtomicU64::new(seeds.start);
@@ -50,7 +50,8 @@ pub fn run_seeds(seeds: Range<u64>, mutant: Option<Mutant>, deadline: Option<Dur
     thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                // Tries and receipts are computed on rayon's threads: here on this one, since all cores are busy.
+                // Tries and receipts are computed with rayon. Give each worker a single-threaded pool, because all
+                // cores are already busy.
                 let Ok(pool) = rayon::ThreadPoolBuilder::new().num_threads(1).build() else { return };
                 pool.install(|| {
                     while !stop.load(Ordering::Relaxed) && deadline.is_none_or(|deadline| started.elapsed() < deadline)
@@ -62,10 +63,10 @@ pub fn run_seeds(seeds: Range<u64>, mutant: Option<Mutant>, deadline: Option<Dur
                         let outcome = run(seed, mutant, Trace::default());
                         let Ok(mut report) = report.lock() else { return };
                         report.add(outcome);
-                        if report.seeds.is_multiple_of(TELL_SEEDS) {
-                            let (done, of, failed) = (report.seeds, seeds.end - seeds.start, report.failed);
+                        if report.seeds.is_multiple_of(PROGRESS_SEEDS) {
+                            let (done, total, failed) = (report.seeds, seeds.end - seeds.start, report.failed);
                             eprintln!(
-                                "sim {:>5} s: {done} of {of} seeds, {failed} failed",
+                                "sim {:>5} s: {done} of {total} seeds, {failed} failed",
                                 started.elapsed().as_secs()
                             );
                         }
@@ -83,7 +84,7 @@ pub fn run_seeds(seeds: Range<u64>, mutant: Option<Mutant>, deadline: Option<Dur
 }
 
 impl Report {
-    fn add(&mut self, outcome: Outcome) {
+    fn add(&mut self, outcome: SeedOutcome) {
         self.seeds += 1;
         self.heights += outcome.heights;
         self.transactions += outcome.transactions as u64;
@@ -97,17 +98,17 @@ impl Report {
         }
     }
 
-    /// Seeds a second.
+    /// Returns the number of seeds run per second.
     pub fn seeds_per_second(&self) -> f64 {
         self.seeds as f64 / self.elapsed.as_secs_f64().max(f64::MIN_POSITIVE)
     }
 
-    /// Paths that so many seeds should have met and have not.
-    pub fn missing(&self) -> Vec<Path> {
+    /// Returns the coverage points that were never hit, if enough seeds were run to require them.
+    pub fn missing(&self) -> Vec<CoveragePoint> {
         if self.seeds < COVERAGE_SEEDS_MIN { Vec::new() } else { self.coverage.missing() }
     }
 
-    /// Whether nothing failed and nothing is missing.
+    /// Returns whether no seed failed and no required coverage point is missing.
     pub fn is_good(&self) -> bool {
         self.failed == 0 && self.missing().is_empty()
     }
@@ -123,15 +124,15 @@ impl fmt::Display for Report {
                     writeln!(f, "{line}")?;
                 }
                 writeln!(f, "FAILED seed {}: {}", outcome.seed, failure.violation)?;
-                writeln!(f, "again: make sim SEED={}", outcome.seed)?;
+                writeln!(f, "reproduce with: make sim SEED={}", outcome.seed)?;
             }
         }
-        for path in self.missing() {
-            writeln!(f, "never met: {}", path.says())?;
+        for point in self.missing() {
+            writeln!(f, "never hit: {}", point.description())?;
         }
         writeln!(
             f,
-            "{} seeds, {} failed; {} heights, {} transactions, {} simulated hours in {:.1} s: {:.1} seeds a second",
+            "{} seeds, {} failed; {} heights, {} transactions, {} simulated hours in {:.1} s ({:.1} seeds/s)",
             self.seeds,
             self.failed,
             self.heights,

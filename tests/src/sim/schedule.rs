@@ -1,10 +1,10 @@
-//! [`Schedule`]: the one queue of events, and with it the time of the simulated world.
+//! The event queue, which also defines the simulated time.
 use std::{
     cmp::{Ordering, Reverse},
     collections::BinaryHeap,
 };
 
-/// Time of the simulated world, microseconds since the chain's genesis. Nodes have clocks of their own: see [`super::clock`].
+/// The simulated time in microseconds since genesis. Each node also has its own wall clock: see [`super::clock`].
 pub type Micros = u64;
 
 /// A millisecond.
@@ -12,16 +12,16 @@ pub const MILLISECOND: Micros = 1_000;
 /// A second.
 pub const SECOND: Micros = 1_000_000;
 
-/// Events in order of time; of equal times in the order in which they were put in.
+/// A queue of events in time order. Simultaneous events keep their insertion order.
 #[derive(Debug)]
 pub struct Schedule<E> {
-    queue: BinaryHeap<Reverse<Entry<E>>>,
+    queue: BinaryHeap<Reverse<ScheduledEvent<E>>>,
     now: Micros,
-    entered: u64,
+    inserted: u64,
 }
 
 #[derive(Debug)]
-struct Entry<E> {
+struct ScheduledEvent<E> {
     at: Micros,
     order: u64,
     event: E,
@@ -29,23 +29,23 @@ struct Entry<E> {
 
 impl<E> Default for Schedule<E> {
     fn default() -> Self {
-        Self { queue: BinaryHeap::new(), now: 0, entered: 0 }
+        Self { queue: BinaryHeap::new(), now: 0, inserted: 0 }
     }
 }
 
 impl<E> Schedule<E> {
-    /// Time of the last event.
+    /// Returns the time of the most recently popped event.
     pub fn now(&self) -> Micros {
         self.now
     }
 
-    /// Puts an event in, `delay` from now.
+    /// Schedules an event `delay` from now.
     pub fn after(&mut self, delay: Micros, event: E) {
-        self.entered += 1;
-        self.queue.push(Reverse(Entry { at: self.now.saturating_add(delay), order: self.entered, event }));
+        self.inserted += 1;
+        self.queue.push(Reverse(ScheduledEvent { at: self.now.saturating_add(delay), order: self.inserted, event }));
     }
 
-    /// The next event. Time jumps to it.
+    /// Removes the next event and advances the time to it.
     pub fn pop(&mut self) -> Option<E> {
         let Reverse(entry) = self.queue.pop()?;
         self.now = entry.at;
@@ -53,32 +53,32 @@ impl<E> Schedule<E> {
     }
 }
 
-impl<E> Ord for Entry<E> {
+impl<E> Ord for ScheduledEvent<E> {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.at, self.order).cmp(&(other.at, other.order))
     }
 }
 
-impl<E> PartialOrd for Entry<E> {
+impl<E> PartialOrd for ScheduledEvent<E> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<E> PartialEq for Entry<E> {
+impl<E> PartialEq for ScheduledEvent<E> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl<E> Eq for Entry<E> {}
+impl<E> Eq for ScheduledEvent<E> {}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn events_come_by_time_and_then_by_order() {
+    fn orders_events_by_time_then_insertion() {
         let mut schedule = Schedule::default();
         schedule.after(5, "late");
         schedule.after(1, "first");

@@ -1,9 +1,9 @@
-//! [`RemoteSigner`]: a validator's key and signing record on a host of their own, and the link to it.
+//! A simulated remote signer, which holds a validator's key and sign state on a separate host.
 use super::{
-    coverage::Path,
+    coverage::CoveragePoint,
     disk::SharedFiles,
     keys::{VALIDATOR_KEYS, ValidatorKey},
-    node::Node,
+    node::SimNode,
     oracle::Invariant,
     plan::Mutant,
     world::World,
@@ -13,104 +13,104 @@ use alloy_primitives::B256;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use pervade_consensus::{
-    ChainIdentity, ConsensusError, ConsensusFiles, Event, MissingRecord, PublicKey, RecordingSigner, Signature,
+    ChainIdentity, ConsensusError, ConsensusFiles, Event, MissingSignState, ProtectedSigner, PublicKey, Signature,
     Statement, ValidatorSigner,
 };
 use std::{mem::take, sync::Arc};
 
-/// Operations of a signer's disk until its power goes, at most.
-const DOOMED_OPERATIONS_MAX: u64 = 8;
-/// Of a thousand looks in a storm, those at which a signer that is down has been started again.
+/// The maximum number of operations on a signer's disk before an injected power loss.
+const POWER_LOSS_OPERATIONS_MAX: u64 = 8;
+/// The probability, per mille, that a stopped signer has restarted when it is polled during a fault phase.
 const RESTARTED_PER_MILLE: u64 = 500;
 
-/// Production's [`RecordingSigner`] on a simulated disk. It outlives its node's process and disks.
+/// The production [`ProtectedSigner`] on a simulated disk. It outlives its node's process and disks.
 pub(super) struct RemoteSigner {
     key: &'static ValidatorKey,
     chain: ChainIdentity,
     files: SharedFiles,
-    process: Option<RecordingSigner>,
-    /// The next signature is made and never arrives.
-    loses_answer: bool,
-    /// The node has asked in vain, and waits to hear that the signer is back.
-    is_missed: bool,
-    /// What the oracle and the coverage have not been told yet.
+    process: Option<ProtectedSigner>,
+    /// Whether the response with the next signature is lost.
+    loses_response: bool,
+    /// Whether a request has failed, so that the node is waiting for the signer to reconnect.
+    awaits_reconnect: bool,
+    /// The signatures that have not been reported to the oracle yet.
     signed: Vec<Statement>,
-    met: Vec<Path>,
+    hits: Vec<CoveragePoint>,
 }
 
-/// What a node's machine has of its signer.
-pub(super) struct Link {
+/// The connection from a node's state machine to its remote signer.
+pub(super) struct SignerLink {
     pub(super) signer: Arc<Mutex<RemoteSigner>>,
     pub(super) files: Arc<Mutex<ConsensusFiles>>,
 }
 
 impl RemoteSigner {
-    /// A running signer for the node at this place.
-    pub(super) fn new(place: usize, world: &World) -> Self {
+    /// Creates a running signer for a node.
+    pub(super) fn new(node_id: usize, world: &World) -> Self {
         let mut signer = Self {
-            key: &VALIDATOR_KEYS[place],
+            key: &VALIDATOR_KEYS[node_id],
             chain: world.chain,
             files: SharedFiles::new(world.plan.mutant == Some(Mutant::NoSync)),
             process: None,
-            loses_answer: false,
-            is_missed: false,
+            loses_response: false,
+            awaits_reconnect: false,
             signed: Vec::new(),
-            met: Vec::new(),
+            hits: Vec::new(),
         };
-        signer.start(world, MissingRecord::Create { silent_through: 0 }).expect("an empty disk works");
+        signer.start(world, MissingSignState::Create { low_watermark: 0 }).expect("a signer opens on an empty disk");
         signer
     }
 
-    fn start(&mut self, world: &World, missing: MissingRecord) -> Result<(), ConsensusError> {
+    fn start(&mut self, world: &World, missing: MissingSignState) -> Result<(), ConsensusError> {
         let (key, files) = (Box::new(world.scheme().signer(self.key)), Box::new(self.files.clone()));
-        self.process = Some(RecordingSigner::open(key, self.chain, files, missing)?);
+        self.process = Some(ProtectedSigner::open(key, self.chain, files, missing)?);
         Ok(())
     }
 
-    /// Faults that were planned do not happen after all.
-    pub(super) fn spare(&mut self) {
-        self.loses_answer = false;
+    /// Cancels the scheduled faults.
+    pub(super) fn cancel_faults(&mut self) {
+        self.loses_response = false;
         self.files.fail_after(u64::MAX);
     }
 
-    /// Shows the oracle every signature, whether the node got it or not.
+    /// Reports every signature to the oracle, including those that the node never received.
     pub(super) fn report(&mut self, world: &mut World) {
         self.signed.drain(..).for_each(|statement| world.oracle.signer_signed(self.key.address, statement));
-        self.met.drain(..).for_each(|path| world.coverage.hit(path));
+        self.hits.drain(..).for_each(|point| world.coverage.hit(point));
     }
 
-    /// `None`: no answer arrives.
-    fn answer(&mut self, statement: &Statement, last: B256) -> Option<Result<Signature, ConsensusError>> {
-        let answer = self.process.as_mut()?.sign(&statement.message(&self.chain), last);
-        self.signed.extend(answer.is_ok().then_some(*statement));
-        let (path, answer) = match answer {
-            Ok(_) if take(&mut self.loses_answer) => (Path::SignerAnswerLost, None),
-            Ok(_) => (Path::SignerSigned, Some(answer)),
+    /// Handles a signing request. Returns `None` if no response arrives.
+    fn respond(&mut self, statement: &Statement, last: B256) -> Option<Result<Signature, ConsensusError>> {
+        let response = self.process.as_mut()?.sign(&statement.message(&self.chain), last);
+        self.signed.extend(response.is_ok().then_some(*statement));
+        let (point, response) = match response {
+            Ok(_) if take(&mut self.loses_response) => (CoveragePoint::SignerResponseLost, None),
+            Ok(_) => (CoveragePoint::SignerSigned, Some(response)),
             Err(ConsensusError::File { .. }) => {
                 self.process = None;
-                (Path::PowerLostInSigner, None)
+                (CoveragePoint::PowerLostInSigner, None)
             }
-            Err(_) => (Path::SignerRefused, Some(answer)),
+            Err(_) => (CoveragePoint::SignerRejected, Some(response)),
         };
-        self.met.push(path);
-        answer
+        self.hits.push(point);
+        response
     }
 }
 
-impl ValidatorSigner for Link {
+impl ValidatorSigner for SignerLink {
     fn public_key(&self) -> PublicKey {
         self.signer.lock().key.public_key
     }
 
     fn sign(&mut self, statement: &Statement, _: B256, last: B256) -> Result<Signature, ConsensusError> {
         let mut signer = self.signer.lock();
-        signer.answer(statement, last).unwrap_or_else(|| {
-            signer.is_missed = true;
-            Err(ConsensusError::SignerAway { reason: "no answer".into() })
+        signer.respond(statement, last).unwrap_or_else(|| {
+            signer.awaits_reconnect = true;
+            Err(ConsensusError::SignerUnavailable { reason: "no response".into() })
         })
     }
 
-    fn keeps_record(&self) -> bool {
+    fn owns_sign_state(&self) -> bool {
         true
     }
 
@@ -119,52 +119,52 @@ impl ValidatorSigner for Link {
     }
 }
 
-impl Node {
-    /// Whether its remote signer has signed at the height that it is deciding.
+impl SimNode {
+    /// Returns whether the node's remote signer has signed at the current height.
     pub(super) fn has_signed_remotely(&self) -> bool {
         let signed = self.remote.as_ref().and_then(|signer| Some(signer.lock().process.as_ref()?.state().height));
         self.is_up() && signed == Some(self.height() + 1)
     }
 
-    /// Something goes wrong with its signer, if it has one.
-    pub(super) fn strike_signer(&self, world: &mut World) {
+    /// Injects a fault into the node's remote signer, if it has one.
+    pub(super) fn inject_signer_fault(&self, world: &mut World) {
         let Some(mut signer) = self.remote.as_ref().map(|signer| signer.lock()) else { return };
         let fault = match world.random.below(3) {
             0 => {
                 signer.process = None;
-                world.coverage.hit(Path::SignerDown);
+                world.coverage.hit(CoveragePoint::SignerDown);
                 "loses power"
             }
             1 => {
-                signer.files.fail_after(world.random.below(DOOMED_OPERATIONS_MAX));
-                "will lose power while it writes"
+                signer.files.fail_after(world.random.below(POWER_LOSS_OPERATIONS_MAX));
+                "will lose power during a write"
             }
             _ => {
-                signer.loses_answer = true;
-                "will lose an answer"
+                signer.loses_response = true;
+                "will lose a response"
             }
         };
-        trace!(world, "the signer of n{} {fault}", self.place);
+        trace!(world, "the signer of n{} {fault}", self.node_id);
     }
 
-    /// Looks whether its signer is back, as a node does periodically, and tells the machine.
-    pub(super) fn look_for_signer(&mut self, world: &mut World) {
+    /// Polls the remote signer, as a real node does periodically, and notifies the state machine if it has reconnected.
+    pub(super) fn poll_signer(&mut self, world: &mut World) {
         let Some(mut signer) = self.remote.as_ref().map(|signer| signer.lock()) else { return };
-        if signer.process.is_none() && (!world.is_stormy || world.random.per_mille(RESTARTED_PER_MILLE)) {
+        if signer.process.is_none() && (!world.in_fault_phase || world.random.per_mille(RESTARTED_PER_MILLE)) {
             signer.files.lose_power(world.random.number());
-            if let Err(error) = signer.start(world, MissingRecord::Refuse) {
-                world.oracle.violated(Invariant::HonestNodesWork, format!("signer of node {}: {error}", self.place));
+            if let Err(error) = signer.start(world, MissingSignState::Fail) {
+                world.oracle.violated(Invariant::HonestNodesWork, format!("signer of node {}: {error}", self.node_id));
             }
         }
-        let is_back = signer.process.is_some() && take(&mut signer.is_missed);
+        let reconnected = signer.process.is_some() && take(&mut signer.awaits_reconnect);
         drop(signer);
-        let Some(process) = self.process.as_ref().filter(|_| is_back) else { return };
-        trace!(world, "n{} has its signer back", self.place);
-        world.coverage.hit(Path::SignerBack);
-        let log = process.files.lock().read_log();
-        match log {
-            Ok(log) => self.handle(world, Event::SignerBack { log }),
-            Err(error) => self.disk_failed(world, Path::PowerLostInConsensusFiles, &error),
+        let Some(process) = self.process.as_ref().filter(|_| reconnected) else { return };
+        trace!(world, "n{} reconnects to its signer", self.node_id);
+        world.coverage.hit(CoveragePoint::SignerReconnected);
+        let wal = process.files.lock().read_wal();
+        match wal {
+            Ok(wal) => self.handle(world, Event::SignerReconnected { wal }),
+            Err(error) => self.disk_failed(world, CoveragePoint::PowerLostInConsensusFiles, &error),
         }
     }
 }

@@ -1,114 +1,114 @@
-//! [`Simulation`]: a cluster from its first block to its thirtieth, and what happens to it on the way.
+//! Runs one cluster through alternating fault and recovery phases.
 //!
 //! ```text
-//!   storm: weather, partitions, crashes, clocks, as the plan has it ──► calm: everything whole again
-//!     ▲                                                                   │ every honest node decides CALM_HEIGHTS more,
-//!     └──────────────── until HEIGHTS_MIN ◄───────────────────────────────┘ within PROGRESS_BOUND, or it is a failure
-//!   then: every acknowledged transaction is in a block, all honest heads are equal
+//!   faults: link faults, partitions, crashes, clock skew ──► recovery: all faults are removed
+//!     ▲                                                        │ every honest node must decide RECOVERY_HEIGHTS
+//!     └──────────────── until HEIGHTS_MIN ◄────────────────────┘ more blocks within PROGRESS_BOUND
+//!   end: every acknowledged transaction is in a block, and all honest nodes have the same head
 //! ```
 use super::{
     chain::SignedTransaction,
-    clients::{Clients, Sender},
-    coverage::{Coverage, Path},
+    clients::{Clients, TransactionSender},
+    coverage::{Coverage, CoveragePoint},
     import,
-    network::Weather,
-    node::{Crash, Node, Submitted},
+    network::LinkConditions,
+    node::{Crash, SimNode, Submitted},
     oracle::{Invariant, Violation},
     plan::{HEIGHTS_MIN, Mutant, Plan},
     random::Random,
     schedule::{MILLISECOND, Micros, SECOND},
     trace::Trace,
-    world::{Happening, World},
+    world::{SimEvent, World},
 };
 use crate::trace;
 use std::panic::{self, AssertUnwindSafe};
 
-/// From the end of a storm, every honest node must have decided [`CALM_HEIGHTS`] more blocks within this time: the bound
-/// that operators are promised after the return of a quorum is 10 s, and a Byzantine proposer may cost some turns.
+/// The time after a fault phase within which every honest node must decide [`RECOVERY_HEIGHTS`] more blocks. Operators
+/// are promised 10 s after a quorum returns, and a Byzantine proposer can waste some rounds.
 pub const PROGRESS_BOUND: Micros = 20 * SECOND;
-/// Blocks that must be decided between two storms.
-const CALM_HEIGHTS: u64 = 3;
-/// Happenings of a run: some hundred times those of a usual one.
-const HAPPENINGS_MAX: u64 = 3_000_000;
-/// Time between two rounds of telling heads.
+/// The number of blocks that must be decided between fault phases.
+const RECOVERY_HEIGHTS: u64 = 3;
+/// The maximum number of events in a run, which is several hundred times the usual number.
+const EVENTS_MAX: u64 = 3_000_000;
+/// The interval between head announcements.
 const HEADS_PERIOD: Micros = SECOND;
-/// Operations of a disk until its power goes, at most.
-const DOOMED_OPERATIONS_MAX: u64 = 30;
-/// Submissions of a thousand that the node does not survive, where nodes crash.
+/// The maximum number of disk operations before an injected power loss.
+const POWER_LOSS_OPERATIONS_MAX: u64 = 30;
+/// The probability, per mille, that a node loses power during a submission, if crashes are enabled.
 const SUBMISSION_CRASH_PER_MILLE: u64 = 10;
-/// Submissions of a thousand that the waiting votes follow at once, and how many of them.
+/// The probability, per mille, that a submission is followed by a burst of up to [`BURST_MAX`] pending votes.
 const BURST_PER_MILLE: u64 = 500;
 const BURST_MAX: usize = 16;
-/// Faults of a thousand that also strike the node's remote signer.
+/// The probability, per mille, that a fault also affects the node's remote signer.
 const SIGNER_FAULT_PER_MILLE: u64 = 400;
 
-/// How a seed went.
+/// The result of running one seed.
 #[derive(Debug, Clone)]
-pub struct Outcome {
+pub struct SeedOutcome {
     /// The seed.
     pub seed: u64,
-    /// Blocks decided.
+    /// The number of decided blocks.
     pub heights: u64,
-    /// Transactions in them.
+    /// The number of included transactions.
     pub transactions: usize,
-    /// Simulated time.
+    /// The elapsed simulated time.
     pub time: Micros,
-    /// What was met.
+    /// The coverage counts.
     pub coverage: Coverage,
-    /// Of the whole trace.
+    /// The digest of the whole trace.
     pub digest: u64,
-    /// What went wrong, and the end of the trace.
-    pub failure: Option<Failure>,
+    /// The failure, if the run violated an invariant.
+    pub failure: Option<SeedFailure>,
 }
 
-/// What went wrong.
+/// The details of a failed run.
 #[derive(Debug, Clone)]
-pub struct Failure {
-    /// The broken invariant.
+pub struct SeedFailure {
+    /// The invariant violation.
     pub violation: Violation,
     /// The last lines of the trace.
     pub trace: Vec<String>,
-    /// Where each node was.
+    /// The final status of each node.
     pub nodes: Vec<String>,
 }
 
-/// One run.
+/// The state of one run.
 pub struct Simulation {
     world: World,
-    nodes: Vec<Node>,
+    nodes: Vec<SimNode>,
     phase: Phase,
-    /// Counts phases: deadlines and faults are of one.
+    /// The number of phase changes. Deadlines and faults carry it, so that those of earlier phases are ignored.
     phases: u32,
-    /// Height of the cluster when the last storm ended.
-    height_before_calm: u64,
+    /// The height of the cluster when the last fault phase ended.
+    height_before_recovery: u64,
     clients: Clients,
-    /// No node may be set up anew before all are above this height.
+    /// The height that all nodes must exceed before another node may be wiped.
     wiped_to: u64,
-    /// Nodes whose clocks may be far off.
+    /// The nodes whose clocks may have a large skew.
     skewed: Vec<usize>,
 }
 
-/// What a cluster is going through.
+/// The phase of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// Nothing in particular.
-    Quiet,
-    /// Things break.
-    Storm,
-    /// All is whole again, and all must get on.
-    Calm,
-    /// As in the calm, and no new transaction is handed in any more.
+    /// The cluster runs without faults until the next fault phase.
+    Idle,
+    /// Faults are injected.
+    Faults,
+    /// All faults have been removed, and every honest node must make progress.
+    Recovery,
+    /// No new transactions are submitted, and the acknowledged ones must be included.
     End,
 }
 
-/// Runs a seed to its end.
-pub fn run(seed: u64, mutant: Option<Mutant>, trace: Trace) -> Outcome {
+/// Runs one seed to completion.
+pub fn run(seed: u64, mutant: Option<Mutant>, trace: Trace) -> SeedOutcome {
     let mut simulation = Simulation::new(seed, mutant, trace);
     let ended = panic::catch_unwind(AssertUnwindSafe(|| simulation.run()));
     if let Err(cause) = ended {
         let text = cause.downcast_ref::<String>().cloned();
         let text = text.or_else(|| cause.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default();
-        simulation.world.oracle.violated(Invariant::HonestNodesWork, format!("a panic: {text}"));
+        simulation.world.oracle.violated(Invariant::HonestNodesWork, format!("panic: {text}"));
     }
     simulation.outcome(seed)
 }
@@ -116,19 +116,19 @@ pub fn run(seed: u64, mutant: Option<Mutant>, trace: Trace) -> Outcome {
 impl Simulation {
     fn new(seed: u64, mutant: Option<Mutant>, trace: Trace) -> Self {
         let world = World::new(Random::new(seed), mutant, trace);
-        let nodes = (0..world.plan.nodes).map(|place| Node::new(place, &world)).collect();
-        let skewed = world.plan.honest().take(world.plan.spare()).collect();
+        let nodes = (0..world.plan.nodes).map(|node_id| SimNode::new(node_id, &world)).collect();
+        let skewed = world.plan.honest().take(world.plan.fault_budget()).collect();
         let clients = Clients::new(&world.plan);
-        Self { world, nodes, phase: Phase::Quiet, phases: 0, height_before_calm: 0, clients, wiped_to: 0, skewed }
+        Self { world, nodes, phase: Phase::Idle, phases: 0, height_before_recovery: 0, clients, wiped_to: 0, skewed }
     }
 
-    fn outcome(self, seed: u64) -> Outcome {
+    fn outcome(self, seed: u64) -> SeedOutcome {
         let World { oracle, trace, schedule, coverage, .. } = &self.world;
         let failure = oracle.violation().map(|violation| {
-            let nodes = self.nodes.iter().map(|node| format!("n{}: {}", node.place, node.status())).collect();
-            Failure { violation: violation.clone(), trace: trace.tail().map(str::to_owned).collect(), nodes }
+            let nodes = self.nodes.iter().map(|node| format!("n{}: {}", node.node_id, node.status())).collect();
+            SeedFailure { violation: violation.clone(), trace: trace.tail().map(str::to_owned).collect(), nodes }
         });
-        Outcome {
+        SeedOutcome {
             seed,
             heights: oracle.height(),
             transactions: oracle.transactions(),
@@ -144,66 +144,66 @@ impl Simulation {
         trace!(self.world, "{plan:?}");
         for node in 0..plan.validators {
             let delay = self.world.random.below(50) * MILLISECOND;
-            self.world.schedule.after(delay, Happening::Start { node });
+            self.world.schedule.after(delay, SimEvent::Start { node });
         }
-        self.world.schedule.after(HEADS_PERIOD, Happening::Heads);
-        self.world.schedule.after(100 * MILLISECOND, Happening::Client);
-        let calm = self.world.random.between(200, 1_500) * MILLISECOND;
-        self.world.schedule.after(calm, Happening::StormBegins);
-        let mut happenings = 0;
-        while let Some(happening) = self.world.schedule.pop() {
-            self.happen(happening);
-            happenings += 1;
+        self.world.schedule.after(HEADS_PERIOD, SimEvent::Heads);
+        self.world.schedule.after(100 * MILLISECOND, SimEvent::Client);
+        let idle = self.world.random.between(200, 1_500) * MILLISECOND;
+        self.world.schedule.after(idle, SimEvent::FaultPhaseStart);
+        let mut event_count = 0;
+        while let Some(sim_event) = self.world.schedule.pop() {
+            self.dispatch(sim_event);
+            event_count += 1;
             if self.world.oracle.violation().is_some() {
                 return;
             }
             if self.has_ended() {
                 let running = self.nodes.iter().filter(|node| node.is_honest() && node.is_up());
-                if let Some(node) = running.max_by_key(|node| node.began_with_snapshot) {
-                    node.show_light_client(&mut self.world);
+                if let Some(node) = running.max_by_key(|node| node.from_snapshot) {
+                    node.check_light_client(&mut self.world);
                 }
                 return;
             }
-            if happenings > HAPPENINGS_MAX {
-                let seen = format!("{happenings} happenings and still at {}", self.world.oracle.height());
-                self.world.oracle.violated(Invariant::Progress, seen);
+            if event_count > EVENTS_MAX {
+                let details = format!("still at height {} after {event_count} events", self.world.oracle.height());
+                self.world.oracle.violated(Invariant::Progress, details);
             }
         }
     }
 
-    fn happen(&mut self, happening: Happening) {
+    fn dispatch(&mut self, sim_event: SimEvent) {
         let world = &mut self.world;
-        match happening {
-            Happening::Deliver { from, to, packet } => {
-                // What is on its way when a link is cut does not arrive.
+        match sim_event {
+            SimEvent::Deliver { from, to, packet } => {
+                // Packets in flight are lost when their link is cut.
                 if world.network.connects(from, to) {
                     self.nodes[to].receive(world, from, packet);
                 }
             }
-            Happening::Own { node, run, event } => {
-                self.nodes[node].own(world, run, event);
-                self.see_whether_calm_is_over();
+            SimEvent::Local { node, run, event } => {
+                self.nodes[node].handle_local(world, run, event);
+                self.check_recovery();
             }
-            Happening::Start { node } => self.nodes[node].start(world),
-            Happening::Client => self.client(),
-            Happening::Heads => {
+            SimEvent::Start { node } => self.nodes[node].start(world),
+            SimEvent::Client => self.client(),
+            SimEvent::Heads => {
                 for node in &mut self.nodes {
-                    node.tell(world);
-                    node.look_for_signer(world);
+                    node.announce(world);
+                    node.poll_signer(world);
                 }
-                world.schedule.after(HEADS_PERIOD, Happening::Heads);
+                world.schedule.after(HEADS_PERIOD, SimEvent::Heads);
             }
-            Happening::StormBegins => self.storm_begins(),
-            Happening::Fault { phase } => {
+            SimEvent::FaultPhaseStart => self.start_fault_phase(),
+            SimEvent::Fault { phase } => {
                 if phase == self.phases {
                     self.fault();
                     let period = self.world.plan.fault_period;
                     let delay = self.world.random.between(1, 2 * period);
-                    self.world.schedule.after(delay, Happening::Fault { phase });
+                    self.world.schedule.after(delay, SimEvent::Fault { phase });
                 }
             }
-            Happening::StormEnds => self.storm_ends(),
-            Happening::Deadline { phase } => {
+            SimEvent::FaultPhaseEnd => self.end_fault_phase(),
+            SimEvent::Deadline { phase } => {
                 if phase == self.phases {
                     self.deadline();
                 }
@@ -213,129 +213,130 @@ impl Simulation {
 
     fn client(&mut self) {
         let world = &mut self.world;
-        world.schedule.after(world.random.between(1, 2 * world.plan.client_period), Happening::Client);
+        world.schedule.after(world.random.between(1, 2 * world.plan.client_period), SimEvent::Client);
         let up: Vec<_> =
-            self.nodes.iter().filter(|node| node.is_up() && node.is_honest()).map(|node| node.place).collect();
-        // While a validator is silent, the others need each other.
+            self.nodes.iter().filter(|node| node.is_up() && node.is_honest()).map(|node| node.node_id).collect();
+        // While a wiped validator may not sign, the set cannot tolerate a change.
         let world = &mut self.world;
-        let may_begin = world.oracle.height() > self.wiped_to;
-        let (handed_in, newcomers) = match self.phase {
+        let may_start = world.oracle.height() > self.wiped_to;
+        let (submission, newcomers) = match self.phase {
             Phase::End => (self.clients.missing(&world.oracle), Vec::new()),
-            _ => self.clients.draw(world, may_begin),
+            _ => self.clients.draw(world, may_start),
         };
-        if let Some((from, signed)) = handed_in
-            && let Some(place) = up.get(world.random.index(up.len())).copied()
+        if let Some((from, signed)) = submission
+            && let Some(node_id) = up.get(world.random.index(up.len())).copied()
         {
-            self.hand_in(place, from, &signed);
+            self.submit(node_id, from, &signed);
             if self.phase != Phase::End && self.world.random.per_mille(BURST_PER_MILLE) {
-                self.hand_in_votes(place);
+                self.submit_votes(node_id);
             }
         }
-        for place in newcomers {
-            self.set_up(place);
+        for node_id in newcomers {
+            self.set_up(node_id);
         }
     }
 
-    /// Many votes at once, so that two changes pass in one block.
-    fn hand_in_votes(&mut self, place: usize) {
+    /// Submits a burst of votes, so that two changes can pass in the same block.
+    fn submit_votes(&mut self, node_id: usize) {
         for _ in 0..BURST_MAX {
-            let paper = self.clients.paper(&mut self.world.random).filter(|_| self.nodes[place].is_up());
-            let Some((from, signed)) = paper else { return };
-            self.hand_in(place, from, &signed);
+            let next_governance_tx =
+                self.clients.next_governance_tx(&mut self.world.random).filter(|_| self.nodes[node_id].is_up());
+            let Some((from, signed)) = next_governance_tx else { return };
+            self.submit(node_id, from, &signed);
         }
     }
 
-    fn hand_in(&mut self, place: usize, from: Sender, signed: &SignedTransaction) {
+    fn submit(&mut self, node_id: usize, from: TransactionSender, signed: &SignedTransaction) {
         let world = &mut self.world;
-        let power_goes =
-            self.phase == Phase::Storm && world.plan.crashes && world.random.per_mille(SUBMISSION_CRASH_PER_MILLE);
-        match self.nodes[place].submit(world, &signed.encoded, power_goes) {
+        let loses_power =
+            self.phase == Phase::Faults && world.plan.crashes && world.random.per_mille(SUBMISSION_CRASH_PER_MILLE);
+        match self.nodes[node_id].submit(world, &signed.encoded, loses_power) {
             Submitted::Acknowledged => {
-                world.coverage.hit(Path::TransactionAcknowledged);
-                world.oracle.acknowledged(place, signed.hash);
+                world.coverage.hit(CoveragePoint::TransactionAcknowledged);
+                world.oracle.acknowledged(node_id, signed.hash);
                 self.clients.taken(from);
             }
             Submitted::Known => self.clients.taken(from),
-            Submitted::NotTaken => {}
+            Submitted::NotAccepted => {}
         }
-        if !self.nodes[place].is_up() {
-            self.start_later(place);
+        if !self.nodes[node_id].is_up() {
+            self.start_later(node_id);
         }
     }
 
-    /// Somebody sets up a node that is to become a validator.
-    fn set_up(&mut self, place: usize) {
-        if !self.nodes[place].is_set_up {
-            trace!(self.world, "n{place} is set up");
-            self.nodes[place].is_set_up = true;
-            import::fill(&mut self.nodes, place, &mut self.world);
-            self.start_later(place);
+    /// Sets up a node that has been proposed as a validator.
+    fn set_up(&mut self, node_id: usize) {
+        if !self.nodes[node_id].is_set_up {
+            trace!(self.world, "n{node_id} is set up");
+            self.nodes[node_id].is_set_up = true;
+            import::fill(&mut self.nodes, node_id, &mut self.world);
+            self.start_later(node_id);
         }
     }
 
     fn start_later(&mut self, node: usize) {
         let delay = self.world.random.between(20, 3_000) * MILLISECOND;
-        self.world.schedule.after(delay, Happening::Start { node });
+        self.world.schedule.after(delay, SimEvent::Start { node });
     }
 
-    fn storm_begins(&mut self) {
-        self.enter(Phase::Storm);
+    fn start_fault_phase(&mut self) {
+        self.enter(Phase::Faults);
         let world = &mut self.world;
-        if world.plan.storms {
-            world.network.weather = Weather::stormy(&mut world.random);
+        if world.plan.link_faults {
+            world.network.conditions = LinkConditions::degraded(&mut world.random);
         }
-        let length = Plan::storm_length(&mut world.random);
-        world.schedule.after(length, Happening::StormEnds);
-        world.schedule.after(MILLISECOND, Happening::Fault { phase: self.phases });
+        let length = Plan::fault_phase_length(&mut world.random);
+        world.schedule.after(length, SimEvent::FaultPhaseEnd);
+        world.schedule.after(MILLISECOND, SimEvent::Fault { phase: self.phases });
     }
 
-    fn storm_ends(&mut self) {
-        self.enter(Phase::Calm);
+    fn end_fault_phase(&mut self) {
+        self.enter(Phase::Recovery);
         let world = &mut self.world;
-        world.network.weather = Weather::CALM;
+        world.network.conditions = LinkConditions::HEALTHY;
         if world.network.is_partitioned() {
             world.network.heal();
-            world.coverage.hit(Path::Heal);
+            world.coverage.hit(CoveragePoint::Heal);
         }
         for node in self.nodes.iter_mut().filter(|node| node.is_set_up) {
-            node.spare();
+            node.cancel_faults();
             node.clock.set(world.random.between(0, 600_000) as i64 - 300_000);
-            world.schedule.after(MILLISECOND, Happening::Start { node: node.place });
+            world.schedule.after(MILLISECOND, SimEvent::Start { node: node.node_id });
         }
-        world.schedule.after(2 * MILLISECOND, Happening::Heads);
-        self.height_before_calm = world.oracle.height();
-        world.schedule.after(PROGRESS_BOUND, Happening::Deadline { phase: self.phases });
+        world.schedule.after(2 * MILLISECOND, SimEvent::Heads);
+        self.height_before_recovery = world.oracle.height();
+        world.schedule.after(PROGRESS_BOUND, SimEvent::Deadline { phase: self.phases });
     }
 
     fn enter(&mut self, phase: Phase) {
         self.phase = phase;
         self.phases += 1;
-        self.world.is_stormy = phase == Phase::Storm;
+        self.world.in_fault_phase = phase == Phase::Faults;
         let oracle = &self.world.oracle;
         trace!(self.world, "{phase:?} at height {}, {} outstanding", oracle.height(), oracle.outstanding());
     }
 
-    /// Nodes that must get on.
-    fn expected(&self) -> impl Iterator<Item = &Node> {
+    /// Returns the nodes that must make progress.
+    fn expected(&self) -> impl Iterator<Item = &SimNode> {
         self.nodes.iter().filter(|node| node.is_honest() && node.is_set_up)
     }
 
-    /// The lowest height of an honest node.
+    /// Returns the lowest height of any honest node.
     fn lowest(&self) -> u64 {
-        self.expected().map(Node::height).min().unwrap_or_default()
+        self.expected().map(SimNode::height).min().unwrap_or_default()
     }
 
-    fn see_whether_calm_is_over(&mut self) {
-        if self.phase != Phase::Calm || self.lowest() < self.height_before_calm + CALM_HEIGHTS {
+    fn check_recovery(&mut self) {
+        if self.phase != Phase::Recovery || self.lowest() < self.height_before_recovery + RECOVERY_HEIGHTS {
             return;
         }
         if self.lowest() >= HEIGHTS_MIN {
             self.enter(Phase::End);
-            self.world.schedule.after(PROGRESS_BOUND, Happening::Deadline { phase: self.phases });
+            self.world.schedule.after(PROGRESS_BOUND, SimEvent::Deadline { phase: self.phases });
         } else {
-            self.enter(Phase::Quiet);
+            self.enter(Phase::Idle);
             let delay = self.world.random.between(1, 500) * MILLISECOND;
-            self.world.schedule.after(delay, Happening::StormBegins);
+            self.world.schedule.after(delay, SimEvent::FaultPhaseStart);
         }
     }
 
@@ -351,92 +352,97 @@ impl Simulation {
         let oracle = &mut self.world.oracle;
         let (height, outstanding) = (oracle.height(), oracle.outstanding());
         if self.phase == Phase::End && outstanding > 0 {
-            let seen = format!("{outstanding} acknowledged transactions are in no block");
-            oracle.violated(Invariant::NothingLost, seen);
+            let details = format!("{outstanding} acknowledged transactions were never included");
+            oracle.violated(Invariant::NothingLost, details);
             return;
         }
         let seconds = PROGRESS_BOUND / SECOND;
-        let before = self.height_before_calm;
-        let seen =
-            format!("{seconds} s after the storm, at height {before}, not all are in step; the highest at {height}");
-        oracle.violated(Invariant::Progress, seen);
+        let before = self.height_before_recovery;
+        let details =
+            format!("nodes are not synced {seconds} s after faults ended at height {before}; highest block: {height}");
+        oracle.violated(Invariant::Progress, details);
     }
 
-    /// One more thing goes wrong.
+    /// Injects one random fault.
     fn fault(&mut self) {
-        let Plan { storms, partitions, crashes, clocks, nodes, .. } = self.world.plan;
-        let place = self.world.random.index(nodes);
-        if !self.nodes[place].is_set_up {
+        let Plan { link_faults, partitions, crashes, clocks, nodes, .. } = self.world.plan;
+        let node_id = self.world.random.index(nodes);
+        if !self.nodes[node_id].is_set_up {
             return;
         }
-        self.signer_fault(place);
+        self.signer_fault(node_id);
         let world = &mut self.world;
         match world.random.below(8) {
-            0 if storms => world.network.weather = Weather::stormy(&mut world.random),
+            0 if link_faults => world.network.conditions = LinkConditions::degraded(&mut world.random),
             1 | 2 if partitions && world.network.is_partitioned() => {
                 world.network.heal();
-                world.coverage.hit(Path::Heal);
+                world.coverage.hit(CoveragePoint::Heal);
                 trace!(world, "the partition is healed");
             }
             1 | 2 if partitions => {
                 let sides: Vec<_> = (0..nodes).map(|_| world.random.below(2) as u8).collect();
                 trace!(world, "partition {sides:?}");
-                world.coverage.hit(Path::Partition);
+                world.coverage.hit(CoveragePoint::Partition);
                 world.network.partition(sides);
             }
-            3 if crashes && self.nodes[place].is_up() => {
+            3 if crashes && self.nodes[node_id].is_up() => {
                 let crash = *world.random.pick(&[Crash::Killed, Crash::PowerLost]);
-                world.coverage.hit(if crash == Crash::Killed { Path::KilledProcess } else { Path::PowerLost });
-                self.nodes[place].crash(world, crash);
-                self.start_later(place);
+                world.coverage.hit(if crash == Crash::Killed {
+                    CoveragePoint::KilledProcess
+                } else {
+                    CoveragePoint::PowerLost
+                });
+                self.nodes[node_id].crash(world, crash);
+                self.start_later(node_id);
             }
-            4 | 5 if crashes && self.nodes[place].is_honest() => {
+            4 | 5 if crashes && self.nodes[node_id].is_honest() => {
                 let in_storage = world.random.per_mille(500);
-                // A node that is down is struck while it starts.
-                let operations_max = if self.nodes[place].is_up() { DOOMED_OPERATIONS_MAX } else { 2 };
+                // If the node is down, the power loss happens during its next startup.
+                let operations_max = if self.nodes[node_id].is_up() { POWER_LOSS_OPERATIONS_MAX } else { 2 };
                 let operation = world.random.below(operations_max);
-                self.nodes[place].doom(world, in_storage, operation);
+                self.nodes[node_id].schedule_power_loss(world, in_storage, operation);
             }
-            6 if clocks => self.turn_clock(place),
-            7 if crashes => self.wipe(place),
+            6 if clocks => self.skew_clock(node_id),
+            7 if crashes => self.wipe(node_id),
             _ => {}
         }
     }
 
-    fn turn_clock(&mut self, place: usize) {
+    fn skew_clock(&mut self, node_id: usize) {
         let world = &mut self.world;
-        let far = self.skewed.contains(&place);
-        let reach = if far { 20_000_000 } else { 400_000 };
-        let offset = world.random.between(0, 2 * reach) as i64 - reach as i64;
-        let clock = &mut self.nodes[place].clock;
-        world.coverage.hit(if far { Path::ClockJump } else { Path::ClockSkew });
-        trace!(world, "the clock of n{place} goes from {:+} to {offset:+} us", clock.offset());
+        let far = self.skewed.contains(&node_id);
+        let skew_max = if far { 20_000_000 } else { 400_000 };
+        let offset = world.random.between(0, 2 * skew_max) as i64 - skew_max as i64;
+        let clock = &mut self.nodes[node_id].clock;
+        world.coverage.hit(if far { CoveragePoint::ClockJump } else { CoveragePoint::ClockSkew });
+        trace!(world, "the clock offset of n{node_id} changes from {:+} to {offset:+} us", clock.offset());
         clock.set(offset);
     }
 
-    /// A validator without its disks or its log is silent for some heights: the others must be able to do without.
-    fn may_fall_silent(&self, place: usize) -> bool {
-        let is_bearable = self.nodes[place].is_honest() && self.clients.can_spare(&self.world, place);
-        is_bearable && self.lowest() > self.wiped_to && self.world.plan.mutant.is_none()
+    /// Returns whether the cluster tolerates this validator not signing for some heights, as happens after it loses its
+    /// disks or its WAL.
+    fn may_stop_signing(&self, node_id: usize) -> bool {
+        let is_tolerated = self.nodes[node_id].is_honest() && self.clients.can_spare(&self.world, node_id);
+        is_tolerated && self.lowest() > self.wiped_to && self.world.plan.mutant.is_none()
     }
 
-    /// A remote signer fails, or its node forgets what it has asked for at this height.
-    fn signer_fault(&mut self, place: usize) {
-        if self.nodes[place].has_signed_remotely() && self.may_fall_silent(place) {
-            self.wiped_to = self.nodes[place].lose_log(&mut self.world);
+    /// Injects a remote signer fault, or makes the node lose its WAL after it has signed at this height.
+    fn signer_fault(&mut self, node_id: usize) {
+        if self.nodes[node_id].has_signed_remotely() && self.may_stop_signing(node_id) {
+            self.wiped_to = self.nodes[node_id].lose_wal(&mut self.world);
         } else if self.world.random.per_mille(SIGNER_FAULT_PER_MILLE) {
-            self.nodes[place].strike_signer(&mut self.world);
+            self.nodes[node_id].inject_signer_fault(&mut self.world);
         }
     }
 
-    fn wipe(&mut self, place: usize) {
-        if !self.may_fall_silent(place) {
+    fn wipe(&mut self, node_id: usize) {
+        if !self.may_stop_signing(node_id) {
             return;
         }
-        self.wiped_to = self.nodes[place].wipe(&mut self.world);
-        import::fill(&mut self.nodes, place, &mut self.world);
-        // What this node alone had acknowledged went with it: clients hand in again what is in no block.
-        self.clients.hand_in_again(&self.world.oracle);
-        self.start_later(place);
+        self.wiped_to = self.nodes[node_id].wipe(&mut self.world);
+        import::fill(&mut self.nodes, node_id, &mut self.world);
+        // Transactions that only this node had are lost, so the clients resubmit everything that is not in a block.
+        self.clients.resubmit(&self.world.oracle);
+        self.start_later(node_id);
     }
 }

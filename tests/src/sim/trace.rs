@@ -1,13 +1,13 @@
-//! [`Trace`]: the last things that happened, for whoever has to find out why.
+//! The event trace of a run, which is used to debug failures.
 use super::schedule::Micros;
 use std::{collections::VecDeque, fmt};
 
-/// Lines that are kept: some seconds of a seven-node cluster.
+/// The number of lines that are kept, which covers a few seconds of a seven-node cluster.
 pub const TRACE_LINES_MAX: usize = 4_000;
-/// Lines that a failure prints.
+/// The number of lines printed for a failure.
 pub const TRACE_TAIL_LINES: usize = 120;
 
-/// The last lines of a run, and a digest of all of them: two runs are the same if it is.
+/// The most recent trace lines, and a digest of all lines for comparing runs.
 #[derive(Debug, Default)]
 pub struct Trace {
     lines: VecDeque<String>,
@@ -16,7 +16,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace that also prints each line as it comes.
+    /// Creates a trace that also prints each line to stdout.
     pub fn printing() -> Self {
         Self { prints: true, ..Self::default() }
     }
@@ -25,7 +25,7 @@ impl Trace {
     pub fn add(&mut self, now: Micros, line: fmt::Arguments<'_>) {
         let line = format!("{:>10.3} ms  {line}", now as f64 / 1_000.0);
         for byte in line.bytes() {
-            // FNV-1a: fast, and nobody attacks it.
+            // FNV-1a is fast, and the digest does not need to resist attacks.
             self.digest = (self.digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
         if self.prints {
@@ -37,12 +37,12 @@ impl Trace {
         self.lines.push_back(line);
     }
 
-    /// A number that differs where two runs differ.
+    /// Returns the digest of all lines so far.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The last lines.
+    /// Returns the last [`TRACE_TAIL_LINES`] lines.
     pub fn tail(&self) -> impl Iterator<Item = &str> {
         self.lines.iter().skip(self.lines.len().saturating_sub(TRACE_TAIL_LINES)).map(String::as_str)
     }
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_stay_and_the_digest_knows_all() {
+    fn keeps_last_lines_and_digests_all() {
         let (mut one, mut other) = (Trace::default(), Trace::default());
         for number in 0..=TRACE_LINES_MAX {
             one.add(1, format_args!("line {number}"));

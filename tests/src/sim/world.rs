@@ -1,7 +1,7 @@
-//! [`World`]: what nodes have in common: time, network, dice, and who watches them.
+//! The environment that all nodes share: time, the network, randomness and the oracle.
 use super::{
     chain::Genesis,
-    coverage::{Coverage, Path},
+    coverage::{Coverage, CoveragePoint},
     keys::{Scheme, TrustingVerifier},
     network::Network,
     oracle::Oracle,
@@ -14,28 +14,28 @@ use bytes::Bytes;
 use pervade_consensus::{ChainIdentity, Event, Topic, Verifier};
 use std::sync::Arc;
 
-/// A request whose answer got lost fails after this time.
+/// The time after which a lost request or response is reported as a failure.
 const REQUEST_FAILS_AFTER: Micros = 800 * MILLISECOND;
 
-/// What the schedule holds.
+/// An event in the schedule.
 #[derive(Debug)]
-pub enum Happening {
+pub enum SimEvent {
     /// A packet arrives.
     Deliver {
-        /// From this node.
+        /// The sender.
         from: usize,
-        /// At this one.
+        /// The recipient.
         to: usize,
-        /// What it is.
+        /// The packet.
         packet: Packet,
     },
-    /// A node's own: its alarm, or something that it had begun is done.
-    Own {
+    /// A node's alarm fires, or an operation that it started completes.
+    Local {
         /// The node.
         node: usize,
-        /// Its run: nothing outlives a process.
+        /// The incarnation of the process. The event is discarded if the node has crashed since.
         run: u32,
-        /// What its machine is told.
+        /// The event for the node's state machine.
         event: Event,
     },
     /// A node starts.
@@ -43,70 +43,70 @@ pub enum Happening {
         /// The node.
         node: usize,
     },
-    /// A client hands in a transaction.
+    /// A client submits a transaction.
     Client,
-    /// Something breaks.
+    /// A fault is injected.
     Fault {
-        /// Faults of a storm that is over do not happen.
+        /// The phase that scheduled the fault. The fault is skipped if that phase has ended.
         phase: u32,
     },
-    /// A storm begins.
-    StormBegins,
-    /// A storm ends.
-    StormEnds,
-    /// By now everybody must have got on.
+    /// A fault phase starts.
+    FaultPhaseStart,
+    /// A fault phase ends.
+    FaultPhaseEnd,
+    /// The deadline by which all honest nodes must have made progress.
     Deadline {
-        /// Of this phase.
+        /// The phase that the deadline applies to.
         phase: u32,
     },
-    /// Nodes tell their heads.
+    /// The nodes announce their heads.
     Heads,
 }
 
-/// What goes from node to node.
+/// A message between nodes.
 #[derive(Debug, Clone)]
 pub enum Packet {
-    /// Gossip of agreement.
+    /// A consensus gossip message.
     Gossip(Topic, Bytes),
     /// A transaction.
     Transaction(Bytes),
-    /// Height of the sender's head.
+    /// The height of the sender's head.
     Head(u64),
-    /// A request for blocks, of this run of the sender, with its id.
+    /// A block request, with the sender's incarnation and the request ID.
     Request(u32, u64, Bytes),
-    /// The answer.
+    /// A response, with the requester's incarnation and the request ID.
     Response(u32, u64, Bytes),
 }
 
-/// What all nodes share.
+/// The environment that all nodes share.
 pub struct World {
-    /// What comes next.
-    pub schedule: Schedule<Happening>,
-    /// The dice.
+    /// The event queue.
+    pub schedule: Schedule<SimEvent>,
+    /// The random number generator.
     pub random: Random,
-    /// The links.
+    /// The simulated network.
     pub network: Network,
-    /// What was met.
+    /// The coverage counts.
     pub coverage: Coverage,
-    /// Who watches.
+    /// The invariant checker.
     pub oracle: Oracle,
-    /// What happened.
+    /// The event trace.
     pub trace: Trace,
-    /// What the seed asks for.
+    /// The configuration of the run.
     pub plan: Plan,
-    /// Whether things break at the moment.
-    pub is_stormy: bool,
-    /// The chain.
+    /// Whether a fault phase is in progress.
+    pub in_fault_phase: bool,
+    /// The genesis of the chain.
     pub genesis: &'static Genesis,
-    /// The chain, as signatures name it.
+    /// The chain identity that signatures commit to.
     pub chain: ChainIdentity,
 }
 
 impl World {
-    /// A world before its first moment.
+    /// Creates the environment at time zero.
     pub fn new(mut random: Random, mutant: Option<Mutant>, trace: Trace) -> Self {
         let plan = Plan::new(&mut random, mutant);
-        let genesis = Genesis::of(plan.validators);
+        let genesis = Genesis::for_validators(plan.validators);
         let chain = ChainIdentity { chain_id: genesis.spec.chain_id(), genesis_hash: genesis.spec.genesis_hash() };
         let oracle = Oracle::new(
             plan.nodes,
@@ -119,10 +119,10 @@ impl World {
         );
         let network = Network::new(plan.nodes);
         let (schedule, coverage) = (Schedule::default(), Coverage::default());
-        Self { schedule, random, network, coverage, oracle, trace, plan, is_stormy: false, genesis, chain }
+        Self { schedule, random, network, coverage, oracle, trace, plan, in_fault_phase: false, genesis, chain }
     }
 
-    /// What nodes check signatures with.
+    /// Returns the signature verifier that the nodes use.
     pub fn verifier(&self) -> Arc<dyn Verifier> {
         match self.plan.mutant {
             Some(Mutant::SignaturesUnchecked) => Arc::new(TrustingVerifier),
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// How nodes sign.
+    /// Returns the signature scheme of the run.
     pub fn scheme(&self) -> Scheme {
         self.plan.scheme
     }
@@ -141,34 +141,34 @@ impl World {
         let arrivals = self.network.send(now, from, to, &mut self.random, &mut self.coverage);
         let lost = arrivals.is_empty();
         match packet {
-            // Requests go over streams: they arrive once, or fail.
+            // Requests use streams, so they either arrive once or fail.
             Packet::Request(run, id, bytes) => match arrivals.first() {
-                Some(delay) => self
-                    .schedule
-                    .after(*delay, Happening::Deliver { from, to, packet: Packet::Request(run, id, bytes) }),
+                Some(delay) => {
+                    self.schedule.after(*delay, SimEvent::Deliver { from, to, packet: Packet::Request(run, id, bytes) })
+                }
                 None => self.fail_request(from, run, id, to),
             },
             Packet::Response(run, id, bytes) if !lost => {
                 let packet = Packet::Response(run, id, bytes);
-                self.schedule.after(arrivals[0], Happening::Deliver { from, to, packet });
+                self.schedule.after(arrivals[0], SimEvent::Deliver { from, to, packet });
             }
             Packet::Response(run, id, _) => self.fail_request(to, run, id, from),
             packet => {
                 for delay in arrivals {
-                    self.schedule.after(delay, Happening::Deliver { from, to, packet: packet.clone() });
+                    self.schedule.after(delay, SimEvent::Deliver { from, to, packet: packet.clone() });
                 }
             }
         }
     }
 
-    /// Tells a node, after a while, that its request to `peer` came to nothing.
+    /// Notifies a node, after a delay, that its request to `peer` failed.
     pub fn fail_request(&mut self, node: usize, run: u32, id: u64, peer: usize) {
-        self.coverage.hit(Path::SyncRequestFailed);
+        self.coverage.hit(CoveragePoint::SyncRequestFailed);
         let event = Event::RequestFailed { id, peer: super::node::peer_id(peer) };
-        self.schedule.after(REQUEST_FAILS_AFTER, Happening::Own { node, run, event });
+        self.schedule.after(REQUEST_FAILS_AFTER, SimEvent::Local { node, run, event });
     }
 
-    /// Sends a packet to all others.
+    /// Sends a packet to all other nodes.
     pub fn broadcast(&mut self, from: usize, packet: &Packet) {
         let used: Vec<_> = (0..self.plan.nodes).filter(|to| *to != from && self.plan.uses(*to)).collect();
         for to in used {

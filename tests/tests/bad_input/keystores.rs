@@ -1,7 +1,7 @@
-//! Malformed keystores, keys and passwords.
+//! Tests `pervade keys` with malformed keystores, keys and passwords.
 use crate::{
+    failures::{FailureReport, rejection_problem},
     mutate::{broken_texts, missing_fields, wrong_values},
-    verdict::{Verdicts, refusal_problem},
 };
 use pervade_tests::harness::{ExitedCommand, run_command, write_secret};
 use serde_json::{Value, json};
@@ -12,24 +12,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A keystore whose parameters ask for more must be refused before it costs time.
-const REFUSAL_MAX: Duration = Duration::from_secs(10);
+/// The time limit for a rejection. Excessive KDF parameters must be rejected before the key is derived.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Folder {
-    folder: tempfile::TempDir,
+struct KeyDir {
+    keys_dir: tempfile::TempDir,
     password: PathBuf,
 }
 
-impl Folder {
+impl KeyDir {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let password = folder.path().join("password.txt");
+        let keys_dir = tempfile::tempdir().unwrap();
+        let password = keys_dir.path().join("password.txt");
         write_secret(&password, "correct horse\n").unwrap();
-        Self { folder, password }
+        Self { keys_dir, password }
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.keys_dir.path().join(name)
     }
 
     fn keys(&self, arguments: &[&OsStr]) -> ExitedCommand {
@@ -50,22 +50,22 @@ impl Folder {
 }
 
 #[test]
-fn malformed_keystores_are_refused_with_file_and_field() {
-    let folder = Folder::new();
-    let valid = folder.new_keystore("valid.json");
-    assert!(folder.show(&folder.file("valid.json")).status.success());
-    let file = folder.file("bad.json");
-    let mut verdicts = Verdicts::default();
-    let mut judge = |name: &str, bytes: &[u8], mentions: &[&str]| {
+fn malformed_keystores_are_rejected_with_file_and_field() {
+    let keys_dir = KeyDir::new();
+    let valid = keys_dir.new_keystore("valid.json");
+    assert!(keys_dir.show(&keys_dir.file("valid.json")).status.success());
+    let file = keys_dir.file("bad.json");
+    let mut report = FailureReport::default();
+    let mut check_rejected = |name: &str, bytes: &[u8], mentions: &[&str]| {
         write_secret(&file, bytes).unwrap();
-        let begun = Instant::now();
-        let exited = folder.show(&file);
-        let slow = (begun.elapsed() > REFUSAL_MAX).then(|| format!("took {:?}", begun.elapsed()));
-        verdicts.add(name, refusal_problem(&exited, &[&["bad.json"], mentions].concat()).or(slow));
+        let started = Instant::now();
+        let exited = keys_dir.show(&file);
+        let slow = (started.elapsed() > REJECTION_TIMEOUT).then(|| format!("took {:?}", started.elapsed()));
+        report.add(name, rejection_problem(&exited, &[&["bad.json"], mentions].concat()).or(slow));
     };
-    // A salt may be any hexadecimal digits: a wrong one is a wrong password.
+    // The salt can be any hex string, so a wrong salt is reported as a wrong password.
     for mutant in wrong_values(&valid, |path| !path.ends_with("/salt") && path != "/id") {
-        judge(&mutant.name, mutant.text.as_bytes(), &[&mutant.field]);
+        check_rejected(&mutant.name, mutant.text.as_bytes(), &[&mutant.field]);
     }
     let required = [
         "/version",
@@ -83,33 +83,33 @@ fn malformed_keystores_are_refused_with_file_and_field() {
         "/crypto/mac",
     ];
     for mutant in missing_fields(&valid, &required) {
-        judge(&mutant.name, mutant.text.as_bytes(), &[]);
+        check_rejected(&mutant.name, mutant.text.as_bytes(), &[]);
     }
     for (name, bytes) in broken_texts(&valid.to_string()) {
-        judge(&name, &bytes, &[]);
+        check_rejected(&name, &bytes, &[]);
     }
-    for (name, pointer, value, field) in contradictions() {
+    for (name, pointer, value, field) in invalid_values() {
         let mut changed = valid.clone();
         *changed.pointer_mut(pointer).unwrap_or_else(|| panic!("no {pointer}")) = value;
-        judge(name, changed.to_string().as_bytes(), &[field]);
+        check_rejected(name, changed.to_string().as_bytes(), &[field]);
     }
-    judge("a megabyte", &vec![b' '; 1 << 20], &[]);
-    verdicts.assert("keystores", 80);
+    check_rejected("a megabyte", &vec![b' '; 1 << 20], &[]);
+    report.assert("keystores", 80);
 }
 
-/// Well-formed values that make the keystore wrong, useless or dangerous.
-fn contradictions() -> Vec<(&'static str, &'static str, Value, &'static str)> {
+/// Returns well-formed values that make the keystore invalid, unusable or too expensive to open.
+fn invalid_values() -> Vec<(&'static str, &'static str, Value, &'static str)> {
     let zeros = |bytes: usize| json!("00".repeat(bytes));
     vec![
         ("version 1", "/version", json!(1), "version"),
-        ("another cipher", "/crypto/cipher", json!("aes-256-gcm"), "cipher"),
-        ("another key derivation", "/crypto/kdf", json!("argon2id"), "kdf"),
-        ("a short initial vector", "/crypto/cipherparams/iv", zeros(15), "iv"),
-        ("a long initial vector", "/crypto/cipherparams/iv", zeros(17), "iv"),
+        ("an unsupported cipher", "/crypto/cipher", json!("aes-256-gcm"), "cipher"),
+        ("an unsupported KDF", "/crypto/kdf", json!("argon2id"), "kdf"),
+        ("a short IV", "/crypto/cipherparams/iv", zeros(15), "iv"),
+        ("a long IV", "/crypto/cipherparams/iv", zeros(17), "iv"),
         ("a short ciphertext", "/crypto/ciphertext", zeros(31), "ciphertext"),
-        ("another ciphertext", "/crypto/ciphertext", zeros(32), "password"),
-        ("another checksum", "/crypto/mac", zeros(32), "password"),
-        ("a short checksum", "/crypto/mac", zeros(31), "mac"),
+        ("a wrong ciphertext", "/crypto/ciphertext", zeros(32), "password"),
+        ("a wrong MAC", "/crypto/mac", zeros(32), "password"),
+        ("a short MAC", "/crypto/mac", zeros(31), "mac"),
         ("a short derived key", "/crypto/kdfparams/dklen", json!(16), "dklen"),
         ("a huge derived key", "/crypto/kdfparams/dklen", json!(u32::MAX), "dklen"),
         ("no rounds", "/crypto/kdfparams/n", json!(0), "n"),
@@ -120,17 +120,17 @@ fn contradictions() -> Vec<(&'static str, &'static str, Value, &'static str)> {
         ("a million blocks", "/crypto/kdfparams/r", json!(1 << 20), "r"),
         ("no lanes", "/crypto/kdfparams/p", json!(0), "p"),
         ("a million lanes", "/crypto/kdfparams/p", json!(1 << 20), "p"),
-        ("somebody else's address", "/address", json!("11".repeat(20)), "address"),
+        ("a wrong address", "/address", json!("11".repeat(20)), "address"),
         ("a short address", "/address", json!("11".repeat(19)), "address"),
     ]
 }
 
 #[test]
-fn bad_keys_and_passwords_are_refused_and_nothing_is_written() {
-    let folder = Folder::new();
-    folder.new_keystore("mine.json");
-    let before = fs::read(folder.file("mine.json")).unwrap();
-    let mut verdicts = Verdicts::default();
+fn bad_keys_and_passwords_are_rejected_without_writing_files() {
+    let keys_dir = KeyDir::new();
+    keys_dir.new_keystore("mine.json");
+    let before = fs::read(keys_dir.file("mine.json")).unwrap();
+    let mut report = FailureReport::default();
 
     let order = "fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141";
     let zero = "0".repeat(64);
@@ -142,27 +142,27 @@ fn bad_keys_and_passwords_are_refused_and_nothing_is_written() {
         ("empty", ""),
         ("two keys", &format!("{order}{order}")),
     ] {
-        let (source, target) = (folder.file("key.txt"), folder.file("imported.json"));
+        let (source, target) = (keys_dir.file("key.txt"), keys_dir.file("imported.json"));
         write_secret(&source, text).unwrap();
-        let exited = folder.keys(&["import".as_ref(), source.as_ref(), target.as_ref()]);
-        let written = target.exists().then(|| "it wrote a keystore all the same".to_owned());
-        let told = exited.stderr.contains(order).then(|| "the error shows the key".to_owned());
-        verdicts.add(name, refusal_problem(&exited, &["key.txt"]).or(written).or(told));
+        let exited = keys_dir.keys(&["import".as_ref(), source.as_ref(), target.as_ref()]);
+        let written = target.exists().then(|| "a keystore was written despite the error".to_owned());
+        let leaked = exited.stderr.contains(order).then(|| "the error leaks the key".to_owned());
+        report.add(name, rejection_problem(&exited, &["key.txt"]).or(written).or(leaked));
     }
-    let again = folder.keys(&["new".as_ref(), folder.file("mine.json").as_ref()]);
-    verdicts.add("a file that exists", refusal_problem(&again, &["mine.json"]));
-    assert_eq!(fs::read(folder.file("mine.json")).unwrap(), before, "the existing keystore was overwritten");
+    let again = keys_dir.keys(&["new".as_ref(), keys_dir.file("mine.json").as_ref()]);
+    report.add("a file that exists", rejection_problem(&again, &["mine.json"]));
+    assert_eq!(fs::read(keys_dir.file("mine.json")).unwrap(), before, "the existing keystore was overwritten");
 
     for (name, password) in [
         ("a wrong password", &b"battery staple\n"[..]),
         ("an empty password file", b""),
         ("a binary password", b"\xff\xfe\n"),
     ] {
-        write_secret(&folder.password, password).unwrap();
-        verdicts.add(name, refusal_problem(&folder.show(&folder.file("mine.json")), &["password"]));
+        write_secret(&keys_dir.password, password).unwrap();
+        report.add(name, rejection_problem(&keys_dir.show(&keys_dir.file("mine.json")), &["password"]));
     }
-    fs::remove_file(&folder.password).unwrap();
-    let exited = folder.show(&folder.file("mine.json"));
-    verdicts.add("a missing password file", refusal_problem(&exited, &["password.txt"]));
-    verdicts.assert("keys and passwords", 11);
+    fs::remove_file(&keys_dir.password).unwrap();
+    let exited = keys_dir.show(&keys_dir.file("mine.json"));
+    report.add("a missing password file", rejection_problem(&exited, &["password.txt"]));
+    report.assert("keys and passwords", 11);
 }

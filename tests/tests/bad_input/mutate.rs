@@ -1,29 +1,29 @@
-//! Operators that make a valid JSON document invalid.
+//! Mutation operators that make a valid JSON document invalid.
 use serde_json::{Map, Value, json};
 
-/// A changed document.
+/// A mutated document.
 pub struct Mutant {
-    /// Where and what.
+    /// A description of the mutation.
     pub name: String,
-    /// Last part of the changed path that has a name: the error must mention it.
+    /// The name of the mutated field, which the error must mention.
     pub field: String,
-    /// The text.
+    /// The serialized document.
     pub text: String,
 }
 
-/// Values that no field takes, whatever its type.
+/// Returns values that are invalid for every field, whatever its type.
 fn impossible_values() -> Vec<(&'static str, Value)> {
     vec![
         ("an object", json!({"unexpected": 1})),
         ("a list", json!([[["nested"]]])),
-        ("a word", json!("zz")),
+        ("a non-hex string", json!("zz")),
         ("a negative number", json!(-1)),
         ("a fraction", json!(1.5)),
         ("too many digits", json!(format!("0x{}", "f".repeat(65)))),
     ]
 }
 
-/// Every scalar of the document, or of the parts that `wanted` selects by path, replaced by every impossible value.
+/// Replaces each scalar whose path satisfies `wanted` with each impossible value.
 pub fn wrong_values(document: &Value, wanted: impl Fn(&str) -> bool) -> Vec<Mutant> {
     let mut paths = Vec::new();
     scalars(document, String::new(), &mut paths);
@@ -42,23 +42,23 @@ pub fn wrong_values(document: &Value, wanted: impl Fn(&str) -> bool) -> Vec<Muta
     mutants
 }
 
-/// Each of these fields left out.
+/// Removes each of the given fields in turn.
 pub fn missing_fields(document: &Value, pointers: &[&str]) -> Vec<Mutant> {
-    let one = |pointer: &&str| {
+    let without = |pointer: &&str| {
         let (parent, key) = pointer.rsplit_once('/').expect("a JSON pointer");
         let mut changed = document.clone();
         let object = changed.pointer_mut(parent).and_then(Value::as_object_mut).expect("an object");
         object.remove(key).unwrap_or_else(|| panic!("{pointer} is not in the valid document"));
-        Mutant { name: format!("{pointer} left out"), field: key.to_owned(), text: changed.to_string() }
+        Mutant { name: format!("{pointer} is missing"), field: key.to_owned(), text: changed.to_string() }
     };
-    pointers.iter().map(one).collect()
+    pointers.iter().map(without).collect()
 }
 
-/// Text that is no JSON document of the wanted kind at all.
+/// Returns inputs that are not valid JSON, or not a JSON object.
 pub fn broken_texts(valid: &str) -> Vec<(String, Vec<u8>)> {
     let bytes = valid.as_bytes();
     let mut texts: Vec<(String, Vec<u8>)> = (1..10)
-        .map(|tenth| (format!("cut off after {tenth} tenths"), bytes[..bytes.len() * tenth / 10].to_vec()))
+        .map(|tenth| (format!("truncated after {tenth} tenths"), bytes[..bytes.len() * tenth / 10].to_vec()))
         .collect();
     let mut add = |name: &str, bytes: Vec<u8>| texts.push((name.to_owned(), bytes));
     add("empty", Vec::new());
@@ -71,8 +71,8 @@ pub fn broken_texts(valid: &str) -> Vec<(String, Vec<u8>)> {
     add("UTF-16", valid.encode_utf16().flat_map(u16::to_le_bytes).collect());
     add("ten thousand open brackets", vec![b'['; 10_000]);
     add("ten thousand open objects", b"{\"a\":".repeat(10_000));
-    add("something behind the end", [bytes, b" x"].concat());
-    add("a comma too many", valid.replacen('}', ",}", 1).into_bytes());
+    add("trailing garbage", [bytes, b" x"].concat());
+    add("a trailing comma", valid.replacen('}', ",}", 1).into_bytes());
     texts
 }
 
@@ -93,7 +93,7 @@ fn last_name(path: &str) -> String {
     path.rsplit('/').find(|part| part.parse::<u32>().is_err()).unwrap_or_default().to_owned()
 }
 
-/// An object with one more field.
+/// Returns a copy of `object` with an additional field.
 pub fn with_field(object: &Value, key: &str, value: Value) -> Value {
     let mut fields: Map<String, Value> = object.as_object().expect("an object").clone();
     fields.insert(key.to_owned(), value);

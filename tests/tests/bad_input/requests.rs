@@ -1,5 +1,5 @@
-//! Malformed requests: HTTP that is none, JSON that is none, calls that are none.
-use crate::verdict::Verdicts;
+//! Tests the RPC server with malformed HTTP, malformed JSON and invalid calls.
+use crate::failures::FailureReport;
 use pervade_tests::harness::{NodeOptions, RunningNode};
 use serde_json::{Value, json};
 use std::{
@@ -8,39 +8,40 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for the answer to a bad request.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// Codes of JSON-RPC 2.0 and geth for requests that are at fault.
+/// The timeout for the response to a bad request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The error codes that JSON-RPC 2.0 and Geth use for client errors.
 const CODES: [i64; 8] = [-32700, -32600, -32601, -32602, -32000, -32003, -32005, 3];
-/// Connections that stay half open.
+/// The number of connections that send an incomplete request.
 const SLOW_CONNECTIONS: usize = 50;
 
-struct Target {
+struct TargetNode {
     node: RunningNode,
     address: SocketAddr,
 }
 
-impl Target {
-    async fn start(folder: &tempfile::TempDir) -> Self {
-        let node = RunningNode::start(&NodeOptions::dev(&folder.path().join("data"))).await.unwrap();
+impl TargetNode {
+    async fn start(dir: &tempfile::TempDir) -> Self {
+        let node = RunningNode::start(&NodeOptions::dev(&dir.path().join("data"))).await.unwrap();
         let address = node.rpc.url().trim_start_matches("http://").parse().unwrap();
         Self { node, address }
     }
 
-    /// Sends bytes as they are and reads what comes until the server closes or is silent. `then_end`: closes its own
-    /// direction, which also calls off a request under way.
-    fn send(&self, bytes: &[u8], then_end: bool) -> std::io::Result<String> {
+    /// Sends raw bytes and reads until the server closes the connection or the read times out.
+    ///
+    /// With `half_close`, the client closes its write side after sending, which also cancels a request in flight.
+    fn send(&self, bytes: &[u8], half_close: bool) -> std::io::Result<String> {
         let mut stream = TcpStream::connect(self.address)?;
-        stream.set_read_timeout(Some(ANSWER_MAX))?;
-        stream.set_write_timeout(Some(ANSWER_MAX))?;
-        // The server may refuse before it has read all.
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
+        // The server may reject the request before it has read all of it.
         let _ = stream.write_all(bytes);
-        if then_end {
+        if half_close {
             let _ = stream.shutdown(Shutdown::Write);
         }
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        Ok(String::from_utf8_lossy(&answer).into_owned())
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        Ok(String::from_utf8_lossy(&response).into_owned())
     }
 
     fn post(&self, body: &[u8]) -> std::io::Result<(u16, String)> {
@@ -48,29 +49,31 @@ impl Target {
             "POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
             body.len()
         );
-        let answer = self.send(&[head.as_bytes(), body].concat(), false)?;
-        let status = answer.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
-        let body = answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
+        let response = self.send(&[head.as_bytes(), body].concat(), false)?;
+        let status = response.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
+        let body = response.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
         Ok((status, body))
     }
 
-    /// The node lives, answers a good request at once, and has not panicked.
+    /// Checks that the node is running, responds promptly to a valid request and has not panicked. Returns the problem
+    /// otherwise.
     async fn problem(&mut self) -> Option<String> {
-        let begun = Instant::now();
+        let started = Instant::now();
         if let Err(error) = self.node.rpc.call("eth_chainId", json!([])).await {
-            return Some(format!("afterwards the node does not answer: {error}\n{}", self.node.log_tail()));
+            return Some(format!("the node stopped responding: {error}\n{}", self.node.log_tail()));
         }
-        if begun.elapsed() > Duration::from_secs(2) {
-            return Some(format!("afterwards a good request takes {:?}", begun.elapsed()));
+        if started.elapsed() > Duration::from_secs(2) {
+            return Some(format!("a valid request afterwards took {:?}", started.elapsed()));
         }
         if !self.node.is_running() {
-            return Some("the node is dead".into());
+            return Some("the node exited".into());
         }
         self.node.log().contains("panicked").then(|| format!("panicked:\n{}", self.node.log_tail()))
     }
 }
 
-/// The answer must be an error with a code of ours and a message; for a batch, each entry one or a result.
+/// Checks that a response is an HTTP client error, or a JSON-RPC error with a known code and a message. Returns the
+/// problem otherwise.
 fn body_problem(status: u16, body: &str) -> Option<String> {
     if (400..500).contains(&status) {
         return None;
@@ -78,38 +81,38 @@ fn body_problem(status: u16, body: &str) -> Option<String> {
     if status != 200 {
         return Some(format!("HTTP status {status}: {body:.200}"));
     }
-    let Ok(answer) = serde_json::from_str::<Value>(body) else { return Some(format!("no JSON: {body:.200}")) };
-    let code = answer["error"]["code"].as_i64();
-    let told = answer["error"]["message"].as_str().is_some_and(|message| message.len() > 4);
-    (!code.is_some_and(|code| CODES.contains(&code)) || !told).then(|| format!("not a clear error: {body:.300}"))
+    let Ok(response) = serde_json::from_str::<Value>(body) else { return Some(format!("not JSON: {body:.200}")) };
+    let code = response["error"]["code"].as_i64();
+    let has_message = response["error"]["message"].as_str().is_some_and(|message| message.len() > 4);
+    (!code.is_some_and(|code| CODES.contains(&code)) || !has_message).then(|| format!("not a clear error: {body:.300}"))
 }
 
 #[tokio::test]
-async fn malformed_calls_are_answered_with_an_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut target = Target::start(&folder).await;
-    let mut verdicts = Verdicts::default();
+async fn malformed_calls_return_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut target = TargetNode::start(&dir).await;
+    let mut report = FailureReport::default();
     for (name, body) in broken_bodies().into_iter().chain(bad_calls()) {
         let problem = match target.post(&body) {
-            Err(error) => Some(format!("no answer: {error}")),
+            Err(error) => Some(format!("no response: {error}")),
             Ok((status, body)) => body_problem(status, &body),
         };
         let problem = match problem {
             None => target.problem().await,
             problem => problem,
         };
-        verdicts.add(&name, problem);
+        report.add(&name, problem);
     }
     assert!(target.node.stop().await.unwrap().success());
-    verdicts.assert("calls", 130);
+    report.assert("calls", 130);
 }
 
 #[tokio::test]
-async fn malformed_batches_are_answered_one_by_one_or_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut target = Target::start(&folder).await;
+async fn malformed_batches_get_individual_responses_or_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut target = TargetNode::start(&dir).await;
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []});
-    let mut verdicts = Verdicts::default();
+    let mut report = FailureReport::default();
     for (name, batch, entries) in [
         ("an empty batch", json!([]), None),
         ("a batch of numbers", json!([1, 2, 3]), None),
@@ -118,48 +121,50 @@ async fn malformed_batches_are_answered_one_by_one_or_refused() {
         ("the same id twice", json!([call, call]), Some(2)),
         ("100,000 calls", json!(vec![call.clone(); 100_000]), None),
     ] {
-        let answer = target.post(batch.to_string().as_bytes());
-        let mut problem = match (&answer, entries) {
-            (Err(error), _) => Some(format!("no answer: {error}")),
+        let response = target.post(batch.to_string().as_bytes());
+        let mut problem = match (&response, entries) {
+            (Err(error), _) => Some(format!("no response: {error}")),
             (Ok((400..=499, _)), _) => None,
             (Ok((_, body)), entries) => match serde_json::from_str::<Value>(body) {
-                Err(_) => Some(format!("no JSON: {body:.200}")),
-                Ok(Value::Array(answers)) => entries
-                    .filter(|count| *count != answers.len())
-                    .map(|count| format!("{} answers for {count} calls", answers.len())),
-                Ok(answer) => answer["error"]["code"].is_null().then(|| format!("neither list nor error: {answer}")),
+                Err(_) => Some(format!("not JSON: {body:.200}")),
+                Ok(Value::Array(responses)) => entries
+                    .filter(|count| *count != responses.len())
+                    .map(|count| format!("{} responses to {count} calls", responses.len())),
+                Ok(response) => {
+                    response["error"]["code"].is_null().then(|| format!("neither list nor error: {response}"))
+                }
             },
         };
         if problem.is_none() {
             problem = target.problem().await;
         }
-        verdicts.add(name, problem);
+        report.add(name, problem);
     }
     assert!(target.node.stop().await.unwrap().success());
-    verdicts.assert("batches", 6);
+    report.assert("batches", 6);
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_request_do_no_harm() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut target = Target::start(&folder).await;
-    let mut verdicts = Verdicts::default();
-    for (name, bytes) in no_requests() {
-        let answer = target.send(&bytes, true);
-        let mut problem = answer.err().map(|error| format!("no connection: {error}"));
+async fn node_survives_malformed_http() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut target = TargetNode::start(&dir).await;
+    let mut report = FailureReport::default();
+    for (name, bytes) in malformed_http() {
+        let response = target.send(&bytes, true);
+        let mut problem = response.err().map(|error| format!("no connection: {error}"));
         if problem.is_none() {
             problem = target.problem().await;
         }
-        verdicts.add(&name, problem);
+        report.add(&name, problem);
     }
     assert!(target.node.stop().await.unwrap().success());
-    verdicts.assert("requests", 25);
+    report.assert("requests", 25);
 }
 
 #[tokio::test]
-async fn requests_that_never_end_do_not_keep_others_waiting() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut target = Target::start(&folder).await;
+async fn incomplete_requests_do_not_block_other_clients() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut target = TargetNode::start(&dir).await;
     let mut held = Vec::new();
     for index in 0..SLOW_CONNECTIONS {
         let mut stream = TcpStream::connect(target.address).unwrap();
@@ -173,18 +178,18 @@ async fn requests_that_never_end_do_not_keep_others_waiting() {
     }
     assert_eq!(target.problem().await, None);
     for stream in &mut held {
-        // Some may have been closed already.
+        // The server may already have closed some connections.
         let _ = stream.write_all(b" ");
     }
     assert_eq!(target.problem().await, None);
-    assert!(target.node.stop().await.unwrap().success(), "held connections keep the node from stopping");
+    assert!(target.node.stop().await.unwrap().success(), "open connections prevented a clean shutdown");
 }
 
 fn broken_bodies() -> Vec<(String, Vec<u8>)> {
     let valid = br#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#;
     let mut bodies: Vec<(String, Vec<u8>)> = Vec::new();
     for at in (1..valid.len() - 1).step_by(4) {
-        bodies.push((format!("cut off at byte {at}"), valid[..at].to_vec()));
+        bodies.push((format!("truncated at byte {at}"), valid[..at].to_vec()));
     }
     let mut add = |name: &str, body: Vec<u8>| bodies.push((name.to_owned(), body));
     add("empty", Vec::new());
@@ -226,27 +231,27 @@ fn broken_bodies() -> Vec<(String, Vec<u8>)> {
     bodies
 }
 
-/// Methods of one address and a block.
-const OF_ADDRESS: [&str; 3] = ["eth_getBalance", "eth_getCode", "eth_getTransactionCount"];
+/// The methods that take an address and a block.
+const ADDRESS_METHODS: [&str; 3] = ["eth_getBalance", "eth_getCode", "eth_getTransactionCount"];
 
-/// Well-formed requests with arguments that no method takes.
+/// Returns well-formed requests with invalid arguments.
 fn bad_calls() -> Vec<(String, Vec<u8>)> {
     let address = format!("0x{}", "11".repeat(20));
     let hash = format!("0x{}", "22".repeat(32));
     let mut calls: Vec<(String, Value)> = Vec::new();
-    for method in OF_ADDRESS {
+    for method in ADDRESS_METHODS {
         for (what, params) in [
             ("no arguments", json!([])),
             ("a short address", json!(["0x11", "latest"])),
             ("a long address", json!([hash, "latest"])),
-            ("an address without 0x g", json!([format!("0x{}", "gg".repeat(20)), "latest"])),
+            ("a non-hex address", json!([format!("0x{}", "gg".repeat(20)), "latest"])),
             ("a number as address", json!([5, "latest"])),
             ("an unknown tag", json!([address, "newest"])),
             ("a block number beyond 64 bits", json!([address, "0x10000000000000000"])),
             ("a negative block number", json!([address, "-0x1"])),
-            ("a block that is not there", json!([address, "0xffffff"])),
+            ("a future block", json!([address, "0xffffff"])),
             ("too many arguments", json!([address, "latest", 1, 2, 3])),
-            ("a block hash nobody knows", json!([address, {"blockHash": hash}])),
+            ("an unknown block hash", json!([address, {"blockHash": hash}])),
             ("an empty block id", json!([address, {}])),
         ] {
             calls.push((format!("{method} with {what}"), json!({"method": method, "params": params})));
@@ -256,7 +261,7 @@ fn bad_calls() -> Vec<(String, Vec<u8>)> {
         for (what, value) in [
             ("a short hash", json!("0x22")),
             ("a long hash", json!(format!("{hash}00"))),
-            ("a word", json!("hash")),
+            ("a non-hex string", json!("hash")),
             ("null", json!(null)),
             ("an object", json!({})),
         ] {
@@ -273,7 +278,7 @@ fn bad_calls() -> Vec<(String, Vec<u8>)> {
         ("an empty list", json!(["0xc0"])),
         ("a type without a body", json!(["0x02"])),
         ("a list of zeros", json!([format!("0xc9{}", "80".repeat(9))])),
-        ("a length that lies", json!(["0xf90fff80"])),
+        ("a wrong length", json!(["0xf90fff80"])),
         ("a megabyte", json!([format!("0x{}", "ff".repeat(1 << 20))])),
         ("an object", json!([{"from": address}])),
     ] {
@@ -283,14 +288,14 @@ fn bad_calls() -> Vec<(String, Vec<u8>)> {
         ));
     }
     for (what, call) in [
-        ("a word", json!("call")),
+        ("a string", json!("call")),
         ("a short recipient", json!({"to": "0x11"})),
         ("half a byte of data", json!({"to": address, "data": "0x123"})),
         ("data and input that differ", json!({"to": address, "data": "0x01", "input": "0x02"})),
         ("gas that is negative", json!({"to": address, "gas": "-0x1"})),
         ("gas beyond 64 bits", json!({"to": address, "gas": "0x10000000000000000"})),
         ("value beyond 256 bits", json!({"to": address, "value": format!("0x1{}", "0".repeat(64))})),
-        ("more value than there is", json!({"from": address, "to": address, "value": "0xffffffffffffffffffffffff"})),
+        ("a value above the balance", json!({"from": address, "to": address, "value": "0xffffffffffffffffffffffff"})),
         ("both kinds of fees", json!({"to": address, "gasPrice": "0x1", "maxFeePerGas": "0x1"})),
         ("a tip above the fee", json!({"to": address, "maxFeePerGas": "0x1", "maxPriorityFeePerGas": "0x2"})),
     ] {
@@ -299,10 +304,10 @@ fn bad_calls() -> Vec<(String, Vec<u8>)> {
         }
     }
     for (what, filter) in [
-        ("a word", json!("all")),
-        ("blocks the wrong way round", json!({"fromBlock": "0x2", "toBlock": "0x1"})),
+        ("a string", json!("all")),
+        ("a reversed block range", json!({"fromBlock": "0x2", "toBlock": "0x1"})),
         ("a hash and a range", json!({"blockHash": hash, "fromBlock": "0x0"})),
-        ("a hash nobody knows", json!({"blockHash": hash})),
+        ("an unknown hash", json!({"blockHash": hash})),
         ("five topics", json!({"topics": [null, null, null, null, null]})),
         ("a short topic", json!({"topics": ["0x11"]})),
         ("a short address", json!({"address": "0x11"})),
@@ -336,7 +341,7 @@ fn bad_calls() -> Vec<(String, Vec<u8>)> {
     calls.into_iter().map(|(name, call)| (name, body(call))).collect()
 }
 
-fn no_requests() -> Vec<(String, Vec<u8>)> {
+fn malformed_http() -> Vec<(String, Vec<u8>)> {
     let body = r#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#;
     let mut requests: Vec<(String, Vec<u8>)> = Vec::new();
     let mut add = |name: &str, bytes: Vec<u8>| requests.push((name.to_owned(), bytes));
@@ -345,7 +350,7 @@ fn no_requests() -> Vec<(String, Vec<u8>)> {
     add("nothing", Vec::new());
     add("zeros", vec![0; 10_000]);
     add("every byte", (0..=255).cycle().take(100_000).collect());
-    add("a TLS greeting", vec![0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
+    add("a TLS ClientHello", vec![0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
     add("HTTP/2", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec());
     add("an unknown verb", with("BREW / HTTP/1.1", "host: x\r\n"));
     add("GET", with("GET / HTTP/1.1", "host: x\r\n"));
@@ -366,7 +371,7 @@ fn no_requests() -> Vec<(String, Vec<u8>)> {
         with("POST / HTTP/1.1", "host: x\r\ncontent-type: application/json\r\ncontent-length: -1\r\n"),
     );
     add(
-        "a length of words",
+        "a non-numeric length",
         with("POST / HTTP/1.1", "host: x\r\ncontent-type: application/json\r\ncontent-length: many\r\n"),
     );
     add(
@@ -403,9 +408,12 @@ fn no_requests() -> Vec<(String, Vec<u8>)> {
             &format!("host: x\r\ncontent-type: application/json\r\ncontent-encoding: gzip\r\n{length}"),
         ),
     );
-    add("an upgrade to nothing", with("GET / HTTP/1.1", "host: x\r\nconnection: upgrade\r\nupgrade: nothing\r\n"));
     add(
-        "a WebSocket greeting with a bad key",
+        "an unknown upgrade protocol",
+        with("GET / HTTP/1.1", "host: x\r\nconnection: upgrade\r\nupgrade: nothing\r\n"),
+    );
+    add(
+        "a WebSocket handshake with a bad key",
         with(
             "GET / HTTP/1.1",
             "host: x\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: short\r\n",

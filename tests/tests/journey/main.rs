@@ -1,4 +1,4 @@
-//! What devices and contracts of different makers mean, in one form, traced.
+//! Tests that data from different devices and contracts is normalized to one model and indexed as an asset history.
 mod look_alike;
 mod manufacturing;
 mod parties;

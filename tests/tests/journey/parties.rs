@@ -1,10 +1,10 @@
-//! Who acts.
+//! Helpers that set up the accounts and devices of the scenarios.
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_tests::journey::{
-    Chain, Device,
+    InProcessChain, SigningDevice,
     abi::IThings::{self, Operation},
     request,
 };
@@ -13,16 +13,16 @@ pub fn party(name: &str) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&keccak256(name)).unwrap()
 }
 
-/// The calldata that asks a machine to stop.
+/// Returns the calldata of a request that stops a machine.
 pub fn stop(thing: B256, deadline: u64) -> Vec<u8> {
     request(thing, Operation::InvokeAction, "stop", B256::ZERO, deadline).abi_encode()
 }
 
-/// Registers a device, with one gateway, and lets a contract watch and stop it.
+/// Registers a device with one gateway, and grants `consumer` the right to watch it and invoke its actions.
 pub fn connect(
-    chain: &mut Chain,
+    chain: &mut InProcessChain,
     owner: &PrivateKeySigner,
-    device: &Device,
+    device: &SigningDevice,
     gateway: &PrivateKeySigner,
     consumer: Address,
 ) {

@@ -1,14 +1,15 @@
-//! One container over three companies' contracts and a device: the whole journey, on every node, after every rebuild.
+//! Tests the asset history of a container across three companies' contracts and a sensor. It must be complete, and
+//! identical on every node and after every reindex.
 use super::parties::party;
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, TxKind, U256, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent, SolValue, sol};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_storage::{HistoryMode, ObservationFilter, ObservationPage, Origin};
+use pervade_storage::{HistoryMode, ObservationFilter, ObservationOrigin, ObservationPage};
 use pervade_tests::journey::{
-    Chain, Device,
+    InProcessChain, SigningDevice,
     abi::ISemantics::{self, Format},
-    cleared, loaded, received,
+    carrier_contract, customs_contract, retailer_contract,
 };
 use std::sync::Arc;
 
@@ -39,33 +40,33 @@ pub const SENSOR: &str = r#"{"subject":"$.container","observations":[
 pub const CONTAINER: B256 = B256::repeat_byte(0xc0);
 pub const OTHER: B256 = B256::repeat_byte(0xc1);
 
-/// What the companies have on the chain.
+/// The companies' accounts and contracts.
 struct Companies {
-    chain: Chain,
+    chain: InProcessChain,
     carrier: (PrivateKeySigner, Address),
     customs: (PrivateKeySigner, Address),
     retailer: (PrivateKeySigner, Address),
-    /// A contract like the carrier's, which nobody bound.
+    /// A copy of the carrier's contract that has no binding.
     copy: Address,
-    sensor: Device,
-    reads: B256,
+    sensor: SigningDevice,
+    sensor_mapping: B256,
 }
 
 impl Companies {
     fn new(history: HistoryMode) -> Self {
-        let [carrier, customs, retailer, stranger] = ["carrier", "customs", "retailer", "stranger"].map(party);
-        let mut chain = Chain::new(&[&carrier, &customs, &retailer, &stranger], history);
+        let [carrier, customs, retailer, outsider] = ["carrier", "customs", "retailer", "outsider"].map(party);
+        let mut chain = InProcessChain::new(&[&carrier, &customs, &retailer, &outsider], history);
         let model = chain.define_model(&retailer, MODEL);
-        let made = chain.nonce(carrier.address());
-        let of_carrier = chain.create(&carrier, &loaded(Loaded::SIGNATURE_HASH));
-        let of_customs = chain.create(&customs, &cleared(Cleared::SIGNATURE_HASH));
-        let of_retailer = chain.create(&retailer, &received());
-        let copy = chain.create(&stranger, &loaded(Loaded::SIGNATURE_HASH));
+        let carrier_nonce = chain.nonce(carrier.address());
+        let of_carrier = chain.create(&carrier, &carrier_contract(Loaded::SIGNATURE_HASH));
+        let of_customs = chain.create(&customs, &customs_contract(Cleared::SIGNATURE_HASH));
+        let of_retailer = chain.create(&retailer, &retailer_contract());
+        let copy = chain.create(&outsider, &carrier_contract(Loaded::SIGNATURE_HASH));
 
         let mapping = chain.define_mapping(&carrier, model, Format::AbiEvent, CARRIER);
-        bind_event(&mut chain, &carrier, (of_carrier, Loaded::SIGNATURE_HASH), mapping, made);
+        bind_event(&mut chain, &carrier, of_carrier, Loaded::SIGNATURE_HASH, mapping, carrier_nonce);
         let mapping = chain.define_mapping(&customs, model, Format::AbiEvent, CUSTOMS);
-        bind_event(&mut chain, &customs, (of_customs, Cleared::SIGNATURE_HASH), mapping, 0);
+        bind_event(&mut chain, &customs, of_customs, Cleared::SIGNATURE_HASH, mapping, 0);
         let mapping = chain.define_mapping(&retailer, model, Format::AbiCall, RETAILER);
         let nonce = (0..9).find(|nonce| retailer.address().create(*nonce) == of_retailer).unwrap();
         let selector = FixedBytes(receiveGoodsCall::SELECTOR);
@@ -73,8 +74,8 @@ impl Companies {
         let bind = ISemantics::bindCallCall { target: of_retailer, selector, mappingId: mapping, deployment };
         chain.send(&retailer, SEMANTICS_ADDRESS, &bind);
 
-        let reads = chain.define_mapping(&carrier, model, Format::Json, SENSOR);
-        let sensor = Device::new("urn:example:sensor");
+        let sensor_mapping = chain.define_mapping(&carrier, model, Format::Json, SENSOR);
+        let sensor = SigningDevice::new("urn:example:sensor");
         chain.send(&carrier, THINGS_ADDRESS, &sensor.register(carrier.address()));
         Self {
             chain,
@@ -83,7 +84,7 @@ impl Companies {
             retailer: (retailer, of_retailer),
             copy,
             sensor,
-            reads,
+            sensor_mapping,
         }
     }
 
@@ -94,7 +95,7 @@ impl Companies {
 
     fn measure(&mut self, sequence: u64, container: B256, fahrenheit: &str) {
         let payload = format!("{{\"container\":\"{container}\",\"f\":{fahrenheit}}}");
-        let message = self.sensor.message(sequence, self.chain.now_ms(), self.reads, payload.as_bytes());
+        let message = self.sensor.message(sequence, self.chain.now_ms(), self.sensor_mapping, payload.as_bytes());
         self.chain.send(&self.customs.0, THINGS_ADDRESS, &message);
     }
 
@@ -107,8 +108,9 @@ impl Companies {
         self.chain.send(&self.retailer.0, self.retailer.1, &receiveGoodsCall { order: U256::from(7), goods });
     }
 
-    /// Two containers travel; what is said of the first is answered: origin, source, property, value.
-    fn travel(&mut self) -> Vec<(Origin, B256, &'static str, &'static str)> {
+    /// Moves two containers through the supply chain. Returns the expected history of the first: origin, source,
+    /// property and value.
+    fn travel(&mut self) -> Vec<(ObservationOrigin, B256, &'static str, &'static str)> {
         let (carrier, customs, retailer) = (self.carrier.1, self.customs.1, self.retailer.1);
         let sensor = self.sensor.thing();
         self.load(OTHER, 500);
@@ -121,7 +123,7 @@ impl Companies {
         self.measure(3, CONTAINER, "51.8");
         self.clear(OTHER, true);
         self.clear(CONTAINER, true);
-        // Two steps in one block.
+        // These two steps share a block.
         let load = loadCall { container: CONTAINER, tenthsFahrenheit: 392i64.try_into().unwrap() };
         let goods = Goods { container: CONTAINER, centiKelvin: 27_715 };
         let receive = receiveGoodsCall { order: U256::from(7), goods };
@@ -140,36 +142,39 @@ impl Companies {
         self.receive(OTHER, 28_000);
         let (carrier, customs, retailer) = (carrier.into_word(), customs.into_word(), retailer.into_word());
         vec![
-            (Origin::Event, carrier, "urn:example:step", r#""loaded""#),
-            (Origin::Event, carrier, "urn:example:temperature", "5"),
-            (Origin::Observed, sensor, "urn:example:temperature", "6"),
-            (Origin::Event, customs, "urn:example:step", r#""held""#),
-            (Origin::Observed, sensor, "urn:example:temperature", "11"),
-            (Origin::Event, customs, "urn:example:step", r#""released""#),
-            (Origin::Event, carrier, "urn:example:step", r#""loaded""#),
-            (Origin::Event, carrier, "urn:example:temperature", "4"),
-            (Origin::Call, retailer, "urn:example:step", r#""received""#),
-            (Origin::Call, retailer, "urn:example:temperature", "4"),
+            (ObservationOrigin::Event, carrier, "urn:example:step", r#""loaded""#),
+            (ObservationOrigin::Event, carrier, "urn:example:temperature", "5"),
+            (ObservationOrigin::Observed, sensor, "urn:example:temperature", "6"),
+            (ObservationOrigin::Event, customs, "urn:example:step", r#""held""#),
+            (ObservationOrigin::Observed, sensor, "urn:example:temperature", "11"),
+            (ObservationOrigin::Event, customs, "urn:example:step", r#""released""#),
+            (ObservationOrigin::Event, carrier, "urn:example:step", r#""loaded""#),
+            (ObservationOrigin::Event, carrier, "urn:example:temperature", "4"),
+            (ObservationOrigin::Call, retailer, "urn:example:step", r#""received""#),
+            (ObservationOrigin::Call, retailer, "urn:example:temperature", "4"),
         ]
     }
 
-    fn assert_journey(&self, expected: &[(Origin, B256, &str, &str)]) {
-        let trace = self.chain.trace(CONTAINER);
-        assert!(trace.is_sorted_by_key(|said| said.block));
-        let found: Vec<_> =
-            trace.iter().map(|said| (said.origin, said.source, said.property, said.value.as_str())).collect();
+    fn assert_journey(&self, expected: &[(ObservationOrigin, B256, &str, &str)]) {
+        let asset_history = self.chain.asset_history(CONTAINER);
+        assert!(asset_history.is_sorted_by_key(|entry| entry.block));
+        let found: Vec<_> = asset_history
+            .iter()
+            .map(|entry| (entry.origin, entry.source, entry.property, entry.value.as_str()))
+            .collect();
         let expected: Vec<_> =
             expected.iter().map(|(origin, source, iri, value)| (*origin, *source, keccak256(iri), *value)).collect();
         assert_eq!(found, expected);
         let temperature = keccak256("urn:example:temperature");
-        assert!(trace.iter().all(|said| said.unit == if said.property == temperature { "Cel" } else { "" }));
+        assert!(asset_history.iter().all(|entry| entry.unit == if entry.property == temperature { "Cel" } else { "" }));
     }
 }
 
 fn bind_event(
-    chain: &mut Chain,
+    chain: &mut InProcessChain,
     deployer: &PrivateKeySigner,
-    (emitter, topic0): (Address, B256),
+    emitter: Address,
+    topic0: B256,
     mapping_id: B256,
     nonce: u64,
 ) {
@@ -179,7 +184,7 @@ fn bind_event(
     chain.send(deployer, SEMANTICS_ADDRESS, &call);
 }
 
-fn everything(chain: &Chain) -> ObservationPage {
+fn all_observations(chain: &InProcessChain) -> ObservationPage {
     let all = ObservationFilter { last: u64::MAX, ..ObservationFilter::default() };
     let page = chain.storage().observations(&all, 10_000).unwrap();
     assert_eq!(page.next, None);
@@ -187,30 +192,30 @@ fn everything(chain: &Chain) -> ObservationPage {
 }
 
 #[test]
-fn a_containers_trace_is_its_whole_journey_in_order() {
+fn asset_history_contains_the_whole_journey_in_order() {
     let mut companies = Companies::new(HistoryMode::Archive);
     let expected = companies.travel();
     companies.assert_journey(&expected);
-    assert_eq!(companies.chain.trace(OTHER).len(), 6);
-    assert_eq!(companies.chain.trace(companies.copy.into_word()), []);
+    assert_eq!(companies.chain.asset_history(OTHER).len(), 6);
+    assert_eq!(companies.chain.asset_history(companies.copy.into_word()), []);
 }
 
 #[test]
-fn the_trace_is_the_same_after_the_index_was_built_anew() {
+fn asset_history_is_unchanged_after_a_reindex() {
     let mut companies = Companies::new(HistoryMode::Archive);
     let expected = companies.travel();
-    let before = everything(&companies.chain);
+    let before = all_observations(&companies.chain);
     companies.chain.storage().clear_observations().unwrap();
-    assert_eq!(companies.chain.trace(CONTAINER), []);
-    // Another process does it: what the first had in memory is gone.
+    assert_eq!(companies.chain.asset_history(CONTAINER), []);
+    // Reopen the chain so that no in-memory state survives.
     companies.chain = companies.chain.reopen();
     while companies.chain.observer.advance().unwrap().is_some() {}
     companies.assert_journey(&expected);
-    assert_eq!(everything(&companies.chain), before);
+    assert_eq!(all_observations(&companies.chain), before);
 }
 
 #[test]
-fn an_index_that_fell_behind_reads_old_blocks_through_the_bindings_of_their_time() {
+fn reindex_uses_the_bindings_that_were_active_in_each_block() {
     let mut companies = Companies::new(HistoryMode::Archive);
     let expected = companies.travel();
     let nonce = U256::ZERO;
@@ -222,40 +227,40 @@ fn an_index_that_fell_behind_reads_old_blocks_through_the_bindings_of_their_time
     companies.chain.send(&companies.customs.0, SEMANTICS_ADDRESS, &unbind);
     companies.clear(CONTAINER, true);
     companies.assert_journey(&expected);
-    let before = everything(&companies.chain);
+    let before = all_observations(&companies.chain);
     companies.chain.storage().clear_observations().unwrap();
     companies.chain = companies.chain.reopen();
     while companies.chain.observer.advance().unwrap().is_some() {}
-    assert_eq!(everything(&companies.chain), before);
+    assert_eq!(all_observations(&companies.chain), before);
 }
 
 #[test]
-fn a_node_that_got_the_blocks_from_others_has_the_same_trace() {
+fn follower_builds_the_same_asset_history() {
     let mut companies = Companies::new(HistoryMode::Archive);
     let expected = companies.travel();
-    let parties = ["carrier", "customs", "retailer", "stranger"].map(party);
-    let mut follower = Chain::new(&parties.each_ref(), HistoryMode::Archive);
+    let parties = ["carrier", "customs", "retailer", "outsider"].map(party);
+    let mut follower = InProcessChain::new(&parties.each_ref(), HistoryMode::Archive);
     for number in 1..=companies.chain.ledger.head().number() {
         let block = companies.chain.storage().block(number).unwrap().unwrap();
         let executed = follower.ledger.validate(Arc::new((*block).clone())).unwrap();
         follower.ledger.commit(executed).unwrap();
     }
     while follower.observer.advance().unwrap().is_some() {}
-    assert_eq!(everything(&follower), everything(&companies.chain));
+    assert_eq!(all_observations(&follower), all_observations(&companies.chain));
     companies.chain = follower;
     companies.assert_journey(&expected);
 }
 
 #[test]
-fn in_a_window_old_steps_are_forgotten_and_new_ones_are_read_through_old_bindings() {
+fn pruned_node_drops_old_observations_and_keeps_using_old_bindings() {
     let mut companies = Companies::new(HistoryMode::Window { blocks: 4 });
     let expected = companies.travel();
     companies.assert_journey(&expected[5..]);
-    let before = everything(&companies.chain);
+    let before = all_observations(&companies.chain);
     companies.chain.storage().sync().unwrap();
     companies.chain.storage().clear_observations().unwrap();
     companies.chain = companies.chain.reopen();
     while companies.chain.observer.advance().unwrap().is_some() {}
-    assert_eq!(everything(&companies.chain), before);
-    assert_eq!(companies.chain.storage().first_observed(), companies.chain.storage().first_state());
+    assert_eq!(all_observations(&companies.chain), before);
+    assert_eq!(companies.chain.storage().first_indexed_block(), companies.chain.storage().first_state());
 }

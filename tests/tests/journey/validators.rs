@@ -1,5 +1,5 @@
-//! The container's journey on four validators, each a process: every node tells it alike, whoever made the blocks, after its
-//! index was built anew, and to whoever joins later.
+//! Tests a container's asset history on four validator processes. It must be identical on every validator, after a
+//! reindex, and on a node that joins later.
 use super::supply_chain::{
     CARRIER, CONTAINER, CUSTOMS, Cleared, Goods, Loaded, MODEL, OTHER, RETAILER, SENSOR, clearCall, loadCall,
     receiveGoodsCall,
@@ -12,9 +12,9 @@ use pervade_tests::{
     cluster::LocalCluster,
     harness::{DEV_CHAIN_ID, Fees, RunningNode, dev_account, parse_quantity, run_command, sign_call, sign_deploy},
     journey::{
-        Device,
+        SigningDevice,
         abi::ISemantics::{self, Format},
-        cleared, definition_id, deploy, loaded, model_call, received,
+        carrier_contract, customs_contract, definition_id, deploy, model_call, retailer_contract,
     },
 };
 use serde_json::{Value, json};
@@ -24,10 +24,10 @@ use std::{
 };
 
 const WAIT: Duration = Duration::from_secs(20);
-/// Gas of a transaction: what it may cost at most is within the nodes' limit.
+/// The gas limit of a transaction, which keeps its maximum fee below the nodes' fee cap.
 const GAS: u64 = 8_000_000;
 
-/// A company with its account. Each of its transactions goes to the next validator.
+/// A company's account. It sends its transactions to the validators in rotation.
 struct Party {
     key: PrivateKeySigner,
     nonce: u64,
@@ -38,7 +38,7 @@ impl Party {
         Self { key: dev_account(index), nonce: 0 }
     }
 
-    /// Sends, and waits until a block has it; answers its number.
+    /// Sends a transaction, waits for its receipt and returns the block number.
     async fn submit(&mut self, cluster: &LocalCluster, (hash, raw): (B256, Bytes)) -> u64 {
         let node = cluster.node(self.nonce as usize % cluster.len());
         self.nonce += 1;
@@ -54,7 +54,7 @@ impl Party {
         self.submit(cluster, signed).await
     }
 
-    /// Creates a contract; answers its address and what proves who created it.
+    /// Deploys a contract. Returns its address and the proof that this account deployed it.
     async fn create(&mut self, cluster: &LocalCluster, code: &[u8]) -> (Address, Bytes) {
         let (address, deployment) = (self.key.address().create(self.nonce), U256::from(self.nonce).abi_encode());
         let init = deploy(code).into();
@@ -81,12 +81,19 @@ impl Party {
     }
 }
 
-/// What the sensor on a container says.
-async fn measure(cluster: &LocalCluster, by: &mut Party, sensor: (&Device, B256), (sequence, fahrenheit): (u64, &str)) {
+/// Publishes a temperature reading from the container's sensor.
+async fn measure(
+    cluster: &LocalCluster,
+    by: &mut Party,
+    sensor: &SigningDevice,
+    mapping: B256,
+    sequence: u64,
+    fahrenheit: &str,
+) {
     let head = cluster.node(0).rpc.call("eth_getBlockByNumber", json!(["latest", false])).await.unwrap();
     let now_ms = parse_quantity(&head["timestamp"]).unwrap().to::<u64>() * 1_000;
     let payload = format!("{{\"container\":\"{CONTAINER}\",\"f\":{fahrenheit}}}");
-    let message = sensor.0.message(sequence, now_ms, sensor.1, payload.as_bytes());
+    let message = sensor.message(sequence, now_ms, mapping, payload.as_bytes());
     by.call(cluster, THINGS_ADDRESS, &message).await;
 }
 
@@ -94,17 +101,17 @@ fn load(container: B256, tenths: i64) -> loadCall {
     loadCall { container, tenthsFahrenheit: tenths.try_into().unwrap() }
 }
 
-/// Three companies, contracts that nobody made for the others, a sensor, and a stranger who copies a contract. The answer is the
-/// last block of the journey.
+/// Runs the journey with three companies' unrelated contracts, a sensor, and an outsider who deploys a copy of one
+/// contract. Returns the number of its last block.
 async fn travel(cluster: &LocalCluster) -> u64 {
-    let [mut carrier, mut customs, mut retailer, mut stranger] = [0, 1, 2, 3].map(Party::new);
+    let [mut carrier, mut customs, mut retailer, mut outsider] = [0, 1, 2, 3].map(Party::new);
     let definition = model_call(MODEL);
     retailer.call(cluster, SEMANTICS_ADDRESS, &definition).await;
     let model = definition_id(&definition);
-    let of_carrier = carrier.create(cluster, &loaded(Loaded::SIGNATURE_HASH)).await;
-    let of_customs = customs.create(cluster, &cleared(Cleared::SIGNATURE_HASH)).await;
-    let (receiver, deployment) = retailer.create(cluster, &received()).await;
-    let (copy, _) = stranger.create(cluster, &loaded(Loaded::SIGNATURE_HASH)).await;
+    let of_carrier = carrier.create(cluster, &carrier_contract(Loaded::SIGNATURE_HASH)).await;
+    let of_customs = customs.create(cluster, &customs_contract(Cleared::SIGNATURE_HASH)).await;
+    let (receiver, deployment) = retailer.create(cluster, &retailer_contract()).await;
+    let (copy, _) = outsider.create(cluster, &carrier_contract(Loaded::SIGNATURE_HASH)).await;
     let (loading, clearing) = (of_carrier.0, of_customs.0);
 
     let mapping = carrier.map(cluster, model, Format::AbiEvent, CARRIER).await;
@@ -116,55 +123,55 @@ async fn travel(cluster: &LocalCluster) -> u64 {
     let bind = ISemantics::bindCallCall { target: receiver, selector, mappingId: mapping, deployment };
     retailer.call(cluster, SEMANTICS_ADDRESS, &bind).await;
     let reads = carrier.map(cluster, model, Format::Json, SENSOR).await;
-    let sensor = Device::on(DEV_CHAIN_ID, "urn:example:sensor");
+    let sensor = SigningDevice::on(DEV_CHAIN_ID, "urn:example:sensor");
     carrier.call(cluster, THINGS_ADDRESS, &sensor.register(carrier.key.address())).await;
 
     carrier.call(cluster, loading, &load(OTHER, 500)).await;
     carrier.call(cluster, loading, &load(CONTAINER, 410)).await;
-    stranger.call(cluster, copy, &load(CONTAINER, 9_999)).await;
-    measure(cluster, &mut customs, (&sensor, reads), (1, "42.8")).await;
+    outsider.call(cluster, copy, &load(CONTAINER, 9_999)).await;
+    measure(cluster, &mut customs, &sensor, reads, 1, "42.8").await;
     customs.call(cluster, clearing, &clearCall { container: CONTAINER, released: false }).await;
-    measure(cluster, &mut stranger, (&sensor, reads), (2, "51.8")).await;
+    measure(cluster, &mut outsider, &sensor, reads, 2, "51.8").await;
     customs.call(cluster, clearing, &clearCall { container: CONTAINER, released: true }).await;
     let goods = Goods { container: CONTAINER, centiKelvin: 27_715 };
     retailer.call(cluster, receiver, &receiveGoodsCall { order: U256::from(7), goods }).await
 }
 
-/// A node's trace of the container, up to a block that it must have. The index follows the blocks, and may be behind them.
-async fn trace(node: &RunningNode, last: u64) -> Value {
+/// Returns a node's history of the container up to block `last`. Waits for the index, which may lag behind the chain.
+async fn asset_history(node: &RunningNode, last: u64) -> Value {
     node.wait_for_height(last, WAIT).await.unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     let range = json!({ "fromBlock": "0x0", "toBlock": format!("{last:#x}") });
     loop {
-        let page = node.rpc.call("pervade_trace", json!([CONTAINER, range])).await.unwrap();
+        let page = node.rpc.call("pervade_getAssetHistory", json!([CONTAINER, range])).await.unwrap();
         if page["toBlock"] == range["toBlock"] {
             assert_eq!(page["next"], Value::Null, "{page}");
             return page;
         }
-        assert!(begun.elapsed() < WAIT, "the index does not come to block {last}: {page}");
+        assert!(started.elapsed() < WAIT, "the index did not reach block {last}: {page}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_every_validator_tells_the_same_journey_after_a_reindex_too() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::create(folder.path(), 4, 200).unwrap();
+async fn slow_asset_history_is_identical_on_all_nodes_and_after_a_reindex() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(dir.path(), 4, 200).unwrap();
     cluster.start_all().await.unwrap();
     let last = travel(&cluster).await;
 
-    let expected = trace(cluster.node(0), last).await;
-    let said: Vec<_> = expected["observations"]
+    let expected = asset_history(cluster.node(0), last).await;
+    let history: Vec<_> = expected["observations"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|said| {
+        .map(|entry| {
             let text = |member: &Value| member.as_str().unwrap_or_default().to_owned();
-            (text(&said["origin"]), said["observation"]["value"].clone())
+            (text(&entry["origin"]), entry["observation"]["value"].clone())
         })
         .collect();
     let step = |origin: &str, value: Value| (origin.to_owned(), value);
     assert_eq!(
-        said,
+        history,
         [
             step("event", json!("loaded")),
             step("event", json!(5)),
@@ -178,21 +185,21 @@ async fn slow_every_validator_tells_the_same_journey_after_a_reindex_too() {
         "{expected:#}"
     );
     let blocks: BTreeSet<_> =
-        expected["observations"].as_array().unwrap().iter().map(|said| said["blockHash"].to_string()).collect();
-    assert!(blocks.len() >= 6, "one step a block: {blocks:?}");
+        expected["observations"].as_array().unwrap().iter().map(|entry| entry["blockHash"].to_string()).collect();
+    assert!(blocks.len() >= 6, "expected a separate block for each step: {blocks:?}");
     for index in 1..4 {
-        assert_eq!(trace(cluster.node(index), last).await, expected, "validator {index}");
+        assert_eq!(asset_history(cluster.node(index), last).await, expected, "validator {index}");
     }
 
-    // One builds its index anew while the others go on, and one joins who was not there.
+    // One validator reindexes while the others continue, and then a new follower joins.
     cluster.stop(3).await.unwrap();
     let (chain, datadir) = (cluster.genesis().to_owned(), cluster.datadir(3));
-    let arguments = ["db", "reindex", "--chain"].map(std::ffi::OsString::from);
-    let places = [chain.into_os_string(), "--datadir".into(), datadir.into_os_string()];
-    let reindexed = run_command(arguments.into_iter().chain(places)).unwrap();
+    let arguments = ["datadir", "reindex", "--chain"].map(std::ffi::OsString::from);
+    let paths = [chain.into_os_string(), "--datadir".into(), datadir.into_os_string()];
+    let reindexed = run_command(arguments.into_iter().chain(paths)).unwrap();
     assert!(reindexed.status.success(), "{}", reindexed.stderr);
     cluster.start(&[3]).await.unwrap();
-    assert_eq!(trace(cluster.node(3), last).await, expected, "after a reindex");
+    assert_eq!(asset_history(cluster.node(3), last).await, expected, "after a reindex");
     let follower = cluster.follower("follower").await.unwrap();
-    assert_eq!(trace(&follower, last).await, expected, "a node that came later");
+    assert_eq!(asset_history(&follower, last).await, expected, "on a follower that joined later");
 }

@@ -1,4 +1,4 @@
-//! The journal's file: reading it back, appending, replacing it.
+//! Reads, appends to and rewrites the journal file.
 use super::{
     DROPPED,
     format::{self, ENTRY_HEADER_BYTES, HEADER_BYTES, HeaderError, RECORD_HEADER_BYTES, RecordHeader, Salt},
@@ -15,74 +15,74 @@ use std::{
 };
 use tracing::{info, warn};
 
-/// Room is made in steps of this size: one sync of the file size for some 25,000 transfers.
-const ROOM_BYTES: usize = 4 * 1024 * 1024;
-/// A rewritten file has records of about this size.
+/// The step in which file space is preallocated. The file size is synced once per about 25,000 transfers.
+const PREALLOCATION_BYTES: usize = 4 * 1024 * 1024;
+/// The approximate size of each record in a rewritten file.
 const REWRITE_RECORD_BYTES: usize = 1024 * 1024;
-/// A journal below this size is never rewritten.
+/// The file size below which the journal is never rewritten.
 const REWRITE_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
-/// A transaction as the journal has it.
+/// A journal entry, which is either a transaction or a drop notice.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct JournalEntry<'a> {
     pub(crate) sender: Address,
-    /// The transaction, EIP-2718; or what [`Self::dropped`] reads.
+    /// The EIP-2718 encoded transaction, or the hash that [`Self::dropped`] returns.
     pub(crate) encoded: &'a [u8],
 }
 
 impl JournalEntry<'_> {
-    /// The hash of the transaction that was dropped, if the entry says that.
+    /// Returns the hash of the dropped transaction if this entry is a drop notice.
     pub(crate) fn dropped(&self) -> Option<B256> {
         B256::try_from(self.encoded).ok().filter(|_| self.sender == DROPPED)
     }
 }
 
-/// The open file. Only whole, synced records are in it, or one torn record at its end.
+/// The open journal file. It contains only complete, synced records, except possibly for a torn last record.
 #[derive(Debug)]
 pub(crate) struct JournalFile {
     path: PathBuf,
     file: File,
     salt: Salt,
     next_sequence: u64,
-    /// Where the next record goes.
+    /// The offset of the next record.
     end: u64,
-    /// File size: zeros from `end` on.
-    room_end: u64,
+    /// The file size. The bytes from `end` up to it are zero.
+    allocated_end: u64,
 }
 
 impl JournalFile {
-    /// Opens or creates the journal and gives each of its transactions, in order, to `take`.
+    /// Opens or creates the journal, and passes each entry to `on_entry` in order.
     ///
     /// # Errors
-    /// [`PoolError::Journal`], [`PoolError::JournalDamaged`], [`PoolError::JournalVersion`].
-    pub(crate) fn open(path: &Path, take: &mut dyn FnMut(JournalEntry<'_>)) -> Result<Self, PoolError> {
+    /// Returns [`PoolError::Journal`], [`PoolError::JournalCorrupt`] or [`PoolError::JournalVersion`].
+    pub(crate) fn open(path: &Path, on_entry: &mut dyn FnMut(JournalEntry<'_>)) -> Result<Self, PoolError> {
         match std::fs::remove_file(new_path(path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(PoolError::journal(path, "remove an unfinished rewrite of it", error));
+                return Err(PoolError::journal(path, "remove an incomplete rewrite", error));
             }
             _ => {}
         }
         let file = match OpenOptions::new().read(true).write(true).open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Self::create(path, &[]),
-            Err(error) => return Err(PoolError::journal(path, "open it", error)),
+            Err(error) => return Err(PoolError::journal(path, "open", error)),
         };
-        Reader::new(path, file)?.read_all(take)
+        JournalReader::new(path, file)?.read_all(on_entry)
     }
 
-    /// Writes a whole new journal and puts it in the place of the one that may be there.
+    /// Writes a new journal with the `live` transactions, and atomically replaces any existing one.
     pub(crate) fn create(path: &Path, live: &[Arc<PooledTransaction>]) -> Result<Self, PoolError> {
-        Self::write_new(path, live).map_err(|error| PoolError::journal(path, "write a new one", error))
+        Self::write_new(path, live).map_err(|error| PoolError::journal(path, "create", error))
     }
 
     fn write_new(path: &Path, live: &[Arc<PooledTransaction>]) -> io::Result<Self> {
         let new_path = new_path(path);
         let salt = random_salt();
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&new_path)?;
-        let mut journal = Self { path: path.to_owned(), file, salt, next_sequence: 1, end: 0, room_end: 0 };
+        let mut journal = Self { path: path.to_owned(), file, salt, next_sequence: 1, end: 0, allocated_end: 0 };
         journal.file.write_all(&format::header(&salt))?;
         journal.end = HEADER_BYTES as u64;
-        journal.room_end = journal.end;
+        journal.allocated_end = journal.end;
         let mut buffer = RecordBuffer::default();
         for transaction in live {
             buffer.push(&transaction.sender, transaction.bytes, |out| transaction.encode_into(out));
@@ -103,19 +103,19 @@ impl JournalFile {
         &self.path
     }
 
-    /// Appends what `buffer` holds as one record and syncs it. An error leaves the file's end unknown: nothing may
-    /// be appended any more.
+    /// Appends the contents of `buffer` as one record and syncs it. After an error, the end of the file is unknown and
+    /// nothing more may be appended.
     pub(crate) fn append(&mut self, buffer: &mut RecordBuffer) -> Result<(), PoolError> {
         self.write_record(buffer)
             .and_then(|()| self.file.sync_data())
-            .map_err(|error| PoolError::journal(&self.path, "append to it", error))
+            .map_err(|error| PoolError::journal(&self.path, "append", error))
     }
 
     fn write_record(&mut self, buffer: &mut RecordBuffer) -> io::Result<()> {
         let record = buffer.seal(&self.salt, self.next_sequence)?;
         let end = self.end.saturating_add(record.len() as u64);
-        if end > self.room_end {
-            self.make_room(end)?;
+        if end > self.allocated_end {
+            self.preallocate(end)?;
         }
         self.file.write_all(record)?;
         buffer.clear();
@@ -124,39 +124,39 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Zeros from the end of the file, so that at least `needed` bytes are there; the position stays at `end`.
-    fn make_room(&mut self, needed: u64) -> io::Result<()> {
-        self.file.seek(SeekFrom::Start(self.room_end))?;
+    /// Extends the file with zeros to beyond `needed` bytes, and returns the write position to `end`.
+    fn preallocate(&mut self, needed: u64) -> io::Result<()> {
+        self.file.seek(SeekFrom::Start(self.allocated_end))?;
         let zeros = vec![0; 64 * 1024];
-        let target = needed.saturating_add(ROOM_BYTES as u64);
-        while self.room_end < target {
+        let target = needed.saturating_add(PREALLOCATION_BYTES as u64);
+        while self.allocated_end < target {
             self.file.write_all(&zeros)?;
-            self.room_end = self.room_end.saturating_add(zeros.len() as u64);
+            self.allocated_end = self.allocated_end.saturating_add(zeros.len() as u64);
         }
         self.file.sync_all()?;
         self.file.seek(SeekFrom::Start(self.end))?;
         Ok(())
     }
 
-    /// The same file, opened for reading only: every write fails.
+    /// Reopens the file read-only, so that every write fails.
     #[cfg(test)]
     pub(crate) fn without_write_access(self) -> Self {
         let file = File::open(&self.path).unwrap();
         Self { file, ..self }
     }
 
-    /// The file is large, and more than half of it are transactions that are gone. `live_bytes`: encoded size of
-    /// the `live_count` others.
-    pub(crate) fn is_mostly_gone(&self, live_bytes: usize, live_count: usize) -> bool {
+    /// Returns whether the file is large and more than half of it is obsolete. `live_bytes` is the encoded size of the
+    /// `live_count` transactions that are still pooled.
+    pub(crate) fn is_mostly_obsolete(&self, live_bytes: usize, live_count: usize) -> bool {
         let live = live_bytes.saturating_add(live_count.saturating_mul(ENTRY_HEADER_BYTES)) as u64;
         self.end > REWRITE_BYTES_MIN && self.end > live.saturating_mul(2)
     }
 }
 
-/// A record that is being collected.
+/// A record under construction.
 #[derive(Debug)]
 pub(crate) struct RecordBuffer {
-    /// Room for the record's header, then the body.
+    /// Space for the record header, followed by the body.
     bytes: Vec<u8>,
     count: u32,
 }
@@ -173,7 +173,7 @@ impl RecordBuffer {
         self.count = self.count.saturating_add(1);
     }
 
-    /// Number of transactions.
+    /// Returns the number of entries.
     pub(crate) fn count(&self) -> u32 {
         self.count
     }
@@ -188,13 +188,13 @@ impl RecordBuffer {
 
     fn clear(&mut self) {
         self.bytes.truncate(RECORD_HEADER_BYTES);
-        // One burst must not hold its memory for ever.
-        self.bytes.shrink_to(ROOM_BYTES);
+        // Release the memory of a burst.
+        self.bytes.shrink_to(PREALLOCATION_BYTES);
         self.count = 0;
     }
 
     fn seal(&mut self, salt: &Salt, sequence: u64) -> io::Result<&[u8]> {
-        let too_large = || io::Error::other("more than 4 GiB of transactions in one record");
+        let too_large = || io::Error::other("the record exceeds 4 GiB");
         let (header, body) = self.bytes.split_at_mut_checked(RECORD_HEADER_BYTES).ok_or_else(too_large)?;
         let body_bytes = u32::try_from(body.len()).map_err(|_| too_large())?;
         header.copy_from_slice(&RecordHeader::new(salt, sequence, self.count, body_bytes, body).to_bytes());
@@ -202,8 +202,8 @@ impl RecordBuffer {
     }
 }
 
-/// Reads an existing file record by record.
-struct Reader {
+/// A sequential reader of an existing journal.
+struct JournalReader {
     path: PathBuf,
     input: BufReader<File>,
     file_bytes: u64,
@@ -212,19 +212,19 @@ struct Reader {
     position: u64,
 }
 
-impl Reader {
+impl JournalReader {
     fn new(path: &Path, file: File) -> Result<Self, PoolError> {
-        let fail = |error| PoolError::journal(path, "read it", error);
+        let fail = |error| PoolError::journal(path, "read", error);
         let file_bytes = file.metadata().map_err(fail)?.len();
         let mut input = BufReader::with_capacity(1024 * 1024, file);
         let mut header = [0; HEADER_BYTES];
         if file_bytes < HEADER_BYTES as u64 {
-            // A journal gets its name when its header is synced: a crash leaves none without.
-            return Err(damaged(path, 0, "the file is shorter than its header"));
+            // A journal is only renamed into place after its header is synced, so a crash cannot cause this.
+            return Err(corrupt(path, 0, "the file is shorter than its header"));
         }
         input.read_exact(&mut header).map_err(fail)?;
         let salt = format::read_header(&header).map_err(|error| match error {
-            HeaderError::Damaged(reason) => damaged(path, 0, reason),
+            HeaderError::Corrupt(reason) => corrupt(path, 0, reason),
             HeaderError::Newer(found) => {
                 PoolError::JournalVersion { path: path.to_owned(), found, supported: format::FORMAT }
             }
@@ -232,82 +232,87 @@ impl Reader {
         Ok(Self { path: path.to_owned(), input, file_bytes, salt, sequence: 1, position: HEADER_BYTES as u64 })
     }
 
-    fn read_all(mut self, take: &mut dyn FnMut(JournalEntry<'_>)) -> Result<JournalFile, PoolError> {
+    fn read_all(mut self, on_entry: &mut dyn FnMut(JournalEntry<'_>)) -> Result<JournalFile, PoolError> {
         let mut body = Vec::new();
         while let Some(header) =
-            self.read_record(&mut body).map_err(|error| PoolError::journal(&self.path, "read it", error))?
+            self.read_record(&mut body).map_err(|error| PoolError::journal(&self.path, "read", error))?
         {
             let mut rest = body.as_slice();
             for _ in 0..header.count {
                 let Some((sender, encoded)) = format::split_entry(&mut rest) else {
-                    return Err(damaged(&self.path, self.position, "a record with a good checksum does not add up"));
+                    return Err(corrupt(
+                        &self.path,
+                        self.position,
+                        "a record has a valid checksum but malformed entries",
+                    ));
                 };
-                take(JournalEntry { sender, encoded });
+                on_entry(JournalEntry { sender, encoded });
             }
             self.position = self.position.saturating_add(RECORD_HEADER_BYTES as u64).saturating_add(body.len() as u64);
             self.sequence = self.sequence.saturating_add(1);
         }
-        self.check_rest()
+        self.check_tail()
     }
 
-    /// The next record, its body in `body`; `None` if none with the right sequence and checksum is here.
+    /// Reads the next record into `body`. Returns `None` if there is no record with the expected sequence number and a
+    /// valid checksum.
     fn read_record(&mut self, body: &mut Vec<u8>) -> io::Result<Option<RecordHeader>> {
-        let left = self.file_bytes.saturating_sub(self.position);
+        let remaining = self.file_bytes.saturating_sub(self.position);
         let mut head = [0; RECORD_HEADER_BYTES];
-        if left < RECORD_HEADER_BYTES as u64 {
+        if remaining < RECORD_HEADER_BYTES as u64 {
             return Ok(None);
         }
         self.input.read_exact(&mut head)?;
         let Some(header) = RecordHeader::read(&head).filter(|header| {
             header.sequence == self.sequence
-                && u64::from(header.body_bytes) <= left.saturating_sub(RECORD_HEADER_BYTES as u64)
+                && u64::from(header.body_bytes) <= remaining.saturating_sub(RECORD_HEADER_BYTES as u64)
         }) else {
             return Ok(None);
         };
         body.clear();
         (&mut self.input).take(u64::from(header.body_bytes)).read_to_end(body)?;
-        Ok(Some(header).filter(|header| header.checks(&self.salt, body)))
+        Ok(Some(header).filter(|header| header.has_valid_checksum(&self.salt, body)))
     }
 
-    /// What follows the last good record is room, or a torn record, or damage.
-    fn check_rest(self) -> Result<JournalFile, PoolError> {
-        let fail = |error| PoolError::journal(&self.path, "read it", error);
+    /// Examines the bytes after the last valid record, which are preallocated zeros, a torn record or corruption.
+    fn check_tail(self) -> Result<JournalFile, PoolError> {
+        let fail = |error| PoolError::journal(&self.path, "read", error);
         let mut file = self.input.into_inner();
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(self.position)).map_err(fail)?;
         file.read_to_end(&mut rest).map_err(fail)?;
-        let mut room_end = self.file_bytes;
+        let mut allocated_end = self.file_bytes;
         if let Some(last) = rest.iter().rposition(|byte| *byte != 0) {
             rest.truncate(last.saturating_add(1));
             if format::find_record(&rest, &self.salt, self.sequence.saturating_add(1)).is_some() {
-                return Err(damaged(&self.path, self.position, "a record does not check, and good ones follow it"));
+                return Err(corrupt(&self.path, self.position, "an invalid record is followed by valid ones"));
             }
             warn!(
                 path = %self.path.display(),
                 offset = self.position,
                 torn_bytes = rest.len(),
-                "cut a torn record off the transaction journal; nothing in it was acknowledged"
+                "truncating a torn, unacknowledged record in the transaction journal"
             );
-            let cut = |error| PoolError::journal(&self.path, "cut a torn record off it", error);
-            file.set_len(self.position).map_err(cut)?;
-            file.sync_all().map_err(cut)?;
-            room_end = self.position;
+            let truncate_failed = |error| PoolError::journal(&self.path, "truncate a torn record", error);
+            file.set_len(self.position).map_err(truncate_failed)?;
+            file.sync_all().map_err(truncate_failed)?;
+            allocated_end = self.position;
         }
         file.seek(SeekFrom::Start(self.position)).map_err(fail)?;
-        info!(path = %self.path.display(), bytes = self.position, "read the transaction journal");
+        info!(path = %self.path.display(), bytes = self.position, "loaded the transaction journal");
         Ok(JournalFile {
             path: self.path,
             file,
             salt: self.salt,
             next_sequence: self.sequence,
             end: self.position,
-            room_end,
+            allocated_end,
         })
     }
 }
 
-fn damaged(path: &Path, offset: u64, reason: &'static str) -> PoolError {
-    PoolError::JournalDamaged { path: path.to_owned(), offset, reason }
+fn corrupt(path: &Path, offset: u64, reason: &'static str) -> PoolError {
+    PoolError::JournalCorrupt { path: path.to_owned(), offset, reason }
 }
 
 fn new_path(path: &Path) -> PathBuf {
@@ -319,7 +324,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Random from the operating system, by way of the seed of the standard library's hash maps.
+/// Returns a random salt, derived from the OS-seeded keys of the standard library's hash maps.
 fn random_salt() -> Salt {
     let mut salt = Salt::default();
     for half in salt.chunks_exact_mut(8) {

@@ -1,11 +1,11 @@
-//! The journal's bytes.
+//! The binary encoding of the journal.
 use alloy_primitives::{Address, Keccak256};
 
-/// Newest format that this program reads, and the one it writes.
+/// The format version that this program writes, and the newest that it reads.
 pub(crate) const FORMAT: u32 = 1;
 pub(super) const HEADER_BYTES: usize = 40;
 pub(super) const RECORD_HEADER_BYTES: usize = 28;
-/// Size and sender before each transaction of a body.
+/// The size of the length and sender that precede each entry.
 pub(super) const ENTRY_HEADER_BYTES: usize = 24;
 
 const FILE_MAGIC: [u8; 8] = *b"PVTXPOOL";
@@ -14,12 +14,12 @@ const CHECKSUM_BYTES: usize = 8;
 
 pub(super) type Salt = [u8; 16];
 
-/// What is wrong with a file header.
+/// An invalid file header.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum HeaderError {
-    /// Not a journal, or damaged.
-    Damaged(&'static str),
-    /// Written by a newer program.
+    /// The file is corrupt or is not a journal.
+    Corrupt(&'static str),
+    /// The file was written by a newer version.
     Newer(u32),
 }
 
@@ -35,10 +35,10 @@ pub(super) fn header(salt: &Salt) -> [u8; HEADER_BYTES] {
 
 pub(super) fn read_header(header: &[u8; HEADER_BYTES]) -> Result<Salt, HeaderError> {
     if header[..8] != FILE_MAGIC {
-        return Err(HeaderError::Damaged("it does not begin like a transaction journal"));
+        return Err(HeaderError::Corrupt("the file is not a transaction journal"));
     }
     if header[32..] != checksum(&[&header[..32]]) {
-        return Err(HeaderError::Damaged("the file header's checksum is wrong"));
+        return Err(HeaderError::Corrupt("the file header has an invalid checksum"));
     }
     let format = read_u32(&header[8..12]);
     if format > FORMAT {
@@ -49,7 +49,7 @@ pub(super) fn read_header(header: &[u8; HEADER_BYTES]) -> Result<Salt, HeaderErr
     Ok(salt)
 }
 
-/// The first part of a record.
+/// The header of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RecordHeader {
     pub(super) sequence: u64,
@@ -74,7 +74,7 @@ impl RecordHeader {
         bytes
     }
 
-    /// `None`: no record begins here.
+    /// Decodes a record header, or returns `None` if the magic bytes do not match.
     pub(super) fn read(bytes: &[u8; RECORD_HEADER_BYTES]) -> Option<Self> {
         if bytes[..4] != RECORD_MAGIC {
             return None;
@@ -91,7 +91,7 @@ impl RecordHeader {
         })
     }
 
-    pub(super) fn checks(&self, salt: &Salt, body: &[u8]) -> bool {
+    pub(super) fn has_valid_checksum(&self, salt: &Salt, body: &[u8]) -> bool {
         self.computed_checksum(salt, body) == self.checksum
     }
 
@@ -100,15 +100,15 @@ impl RecordHeader {
     }
 }
 
-/// Appends one transaction to a body; `encode` appends its encoding.
+/// Appends one entry to a body. `encode` must append exactly `bytes` bytes.
 pub(super) fn push_entry(body: &mut Vec<u8>, sender: &Address, bytes: usize, encode: impl FnOnce(&mut Vec<u8>)) {
-    // The pool takes nothing near 4 GiB: see `TRANSACTION_BYTES_MAX`.
+    // The length always fits, because it is limited by `TRANSACTION_BYTES_MAX`.
     body.extend_from_slice(&u32::try_from(bytes).unwrap_or(u32::MAX).to_be_bytes());
     body.extend_from_slice(sender.as_slice());
     encode(body);
 }
 
-/// Splits the first transaction off a body; `None` if there is none or its size is wrong.
+/// Splits the first entry off a body. Returns `None` if the body is empty or truncated.
 pub(super) fn split_entry<'a>(body: &mut &'a [u8]) -> Option<(Address, &'a [u8])> {
     let (head, rest) = body.split_at_checked(ENTRY_HEADER_BYTES)?;
     let (encoded, rest) = rest.split_at_checked(read_u32(&head[..4]) as usize)?;
@@ -116,7 +116,7 @@ pub(super) fn split_entry<'a>(body: &mut &'a [u8]) -> Option<(Address, &'a [u8])
     Some((Address::from_slice(&head[4..]), encoded))
 }
 
-/// Where a good record of at least `sequence` begins in `bytes`, if there is one.
+/// Returns the offset in `bytes` of the first valid record whose sequence number is at least `sequence`.
 pub(super) fn find_record(bytes: &[u8], salt: &Salt, sequence: u64) -> Option<usize> {
     let starts = bytes.windows(RECORD_HEADER_BYTES).enumerate();
     for (start, window) in starts.filter(|(_, window)| window.starts_with(&RECORD_MAGIC)) {
@@ -124,7 +124,7 @@ pub(super) fn find_record(bytes: &[u8], salt: &Salt, sequence: u64) -> Option<us
         head.copy_from_slice(window);
         let Some(header) = RecordHeader::read(&head).filter(|header| header.sequence >= sequence) else { continue };
         let body = bytes.get(start + RECORD_HEADER_BYTES..).and_then(|rest| rest.get(..header.body_bytes as usize));
-        if body.is_some_and(|body| header.checks(salt, body)) {
+        if body.is_some_and(|body| header.has_valid_checksum(salt, body)) {
             return Some(start);
         }
     }
@@ -151,7 +151,7 @@ mod tests {
     use alloy_primitives::hex;
 
     #[test]
-    fn bytes_are_as_drawn() {
+    fn encoding_matches_golden_bytes() {
         let salt = [7; 16];
         assert_eq!(
             hex::encode(header(&salt)),
@@ -166,12 +166,12 @@ mod tests {
             concat!("50565458", "0000000000000005", "0000001b", "00000001", "01dc4166382fb70d")
         );
         assert_eq!(RecordHeader::read(&record.to_bytes()), Some(record));
-        assert!(record.checks(&salt, &body));
-        assert!(!record.checks(&[8; 16], &body));
+        assert!(record.has_valid_checksum(&salt, &body));
+        assert!(!record.has_valid_checksum(&[8; 16], &body));
     }
 
     #[test]
-    fn header_of_a_newer_format_is_named() {
+    fn reports_newer_format() {
         let mut newer = header(&[1; 16]);
         newer[11] = 9;
         let sum = checksum(&[&newer[..32]]);

@@ -1,70 +1,68 @@
-//! [`MemoryJournal`]: a journal without file and thread, for simulations.
+//! Defines [`MemoryJournal`], a journal without a file or thread for simulations.
 use super::Ticket;
 use alloy_primitives::Address;
 use parking_lot::Mutex;
 use std::{fmt, sync::Arc};
 
-/// What a pool's journal holds, in memory. Clones are the same one: a pool that is opened on it again takes back what
-/// survived. What the file's records and checksums do when they are torn is not its matter: it forgets whole transactions.
+/// An in-memory journal. Clones share the same data, so a pool opened on a clone restores the surviving entries.
+///
+/// It does not model torn records. A simulated power loss discards whole entries.
 #[derive(Clone, Default)]
 pub struct MemoryJournal {
-    content: Arc<Mutex<Content>>,
+    state: Arc<Mutex<JournalState>>,
 }
 
 #[derive(Default)]
-struct Content {
-    /// Sender and encoded transaction, in order.
+struct JournalState {
+    /// The sender and encoding of each entry, in order.
     entries: Vec<(Address, Vec<u8>)>,
-    /// So many of them are durable.
+    /// The number of durable entries.
     synced: usize,
     ignores_syncs: bool,
 }
 
 impl fmt::Debug for MemoryJournal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let content = self.content.lock();
-        f.debug_struct("MemoryJournal")
-            .field("entries", &content.entries.len())
-            .field("synced", &content.synced)
-            .finish()
+        let state = self.state.lock();
+        f.debug_struct("MemoryJournal").field("entries", &state.entries.len()).field("synced", &state.synced).finish()
     }
 }
 
 impl MemoryJournal {
-    /// Transactions that a power loss may take.
+    /// Returns the number of entries that a power loss could discard.
     pub fn unsynced(&self) -> usize {
-        let content = self.content.lock();
-        content.entries.len().saturating_sub(content.synced)
+        let state = self.state.lock();
+        state.entries.len().saturating_sub(state.synced)
     }
 
-    /// The machine is back after a power loss: of the unsynced transactions the oldest `kept` are there.
+    /// Simulates a restart after a power loss, in which only the oldest `kept` unsynced entries survive.
     pub fn restart(&self, kept: usize) {
-        let mut content = self.content.lock();
-        let length = content.synced.saturating_add(kept);
-        content.entries.truncate(length);
-        content.synced = content.entries.len();
+        let mut state = self.state.lock();
+        let length = state.synced.saturating_add(kept);
+        state.entries.truncate(length);
+        state.synced = state.entries.len();
     }
 
-    /// A disk that says it has synced and has not: what depends on syncs must be seen to break.
+    /// Makes syncs succeed without effect, to test that lost writes are detected.
     pub fn ignore_syncs(&self) {
-        self.content.lock().ignores_syncs = true;
+        self.state.lock().ignores_syncs = true;
     }
 
     pub(crate) fn push(&self, sender: &Address, encoded: &[u8]) -> Ticket {
-        let mut content = self.content.lock();
-        content.entries.push((*sender, encoded.to_vec()));
-        Ticket(content.entries.len() as u64)
+        let mut state = self.state.lock();
+        state.entries.push((*sender, encoded.to_vec()));
+        Ticket(state.entries.len() as u64)
     }
 
     pub(crate) fn sync(&self) {
-        let mut content = self.content.lock();
-        if !content.ignores_syncs {
-            content.synced = content.entries.len();
+        let mut state = self.state.lock();
+        if !state.ignores_syncs {
+            state.synced = state.entries.len();
         }
     }
 
     pub(crate) fn entries(&self) -> Vec<(Address, Vec<u8>)> {
-        self.content.lock().entries.clone()
+        self.state.lock().entries.clone()
     }
 }
 
@@ -73,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restart_keeps_what_was_synced_and_a_prefix_of_the_rest() {
+    fn restart_keeps_synced_entries_and_a_prefix_of_the_rest() {
         let journal = MemoryJournal::default();
         let push = |byte| journal.push(&Address::repeat_byte(byte), &[byte]);
         push(1);

@@ -1,4 +1,4 @@
-//! One thread that makes transactions durable, many at a time.
+//! The journal's writer thread, which makes many transactions durable with one sync (group commit).
 use super::file::{JournalFile, RecordBuffer};
 use crate::{PoolError, PooledTransaction};
 use alloy_primitives::Address;
@@ -13,90 +13,94 @@ use std::{
 use tokio::sync::watch;
 use tracing::{error, info};
 
-/// After a record of so many transactions, the next one gathers: a burst then shares one sync, not a few.
+/// The record size, in entries, that indicates a burst. The next record then waits for more entries to share its sync.
 const BUSY_TRANSACTIONS: u32 = 8;
-/// A record gathers as long as something came within this time.
+/// The idle time after which a record stops waiting for more entries.
 const GATHER_STEP: Duration = Duration::from_micros(400);
-/// But no longer than this: about what a sync takes.
+/// The maximum time that a record waits for more entries, which is about the duration of a sync.
 const GATHER_MAX: Duration = Duration::from_millis(3);
-/// A record of nothing but gossip gathers for so long.
+/// The time that a record waits if it only contains gossiped transactions.
 const GOSSIP_GATHER_MAX: Duration = Duration::from_millis(50);
 
-/// When an entry is to be synced.
+/// The sync urgency of a journal entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
-    /// With the next urgent one, or after [`GOSSIP_GATHER_MAX`].
+    /// The entry is synced with the next urgent one, or after [`GOSSIP_GATHER_MAX`].
     Soon,
-    /// Somebody may wait for it.
+    /// The entry is synced promptly, because a caller may be waiting for it.
     Now,
 }
 
-/// What a rewrite of the journal asks the pool.
+/// The pool contents that a journal rewrite needs.
+///
+/// An implementation must not own the database. The writer thread holds a strong reference during a rewrite, so it
+/// could end up closing the database after the pool has been dropped.
 pub(crate) trait LiveTransactions: Send + Sync {
-    /// Encoded bytes and number of all pooled transactions.
+    /// Returns the total encoded size and the number of pooled transactions.
     fn size(&self) -> (usize, usize);
-    /// All of them, in order of arrival.
+    /// Returns all pooled transactions in order of arrival.
     fn all(&self) -> Vec<Arc<PooledTransaction>>;
 }
 
-/// The record that a transaction went into. Its number grows from record to record.
+/// A handle to the journal record that contains a transaction. Later records have higher tickets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub(super) u64);
 
-/// The thread, and the way to it.
+/// The handle to the writer thread. Dropping it syncs the queued entries and joins the thread.
 pub(crate) struct JournalWriter {
     path: PathBuf,
-    shared: Arc<Shared>,
-    progress: watch::Receiver<Progress>,
+    shared: Arc<WriterShared>,
+    progress: watch::Receiver<SyncProgress>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Shared {
-    queue: Mutex<Queue>,
+struct WriterShared {
+    queue: Mutex<JournalQueue>,
     wake: Condvar,
 }
 
-struct Queue {
+struct JournalQueue {
     buffer: RecordBuffer,
-    /// Number of the record that `buffer` becomes.
+    /// The ticket of the record that is being collected in `buffer`.
     ticket: u64,
-    /// Of the most urgent entry in `buffer`.
+    /// The highest urgency among the entries in `buffer`.
     urgency: Option<Urgency>,
     closed: bool,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Progress {
-    /// Records up to this one are durable.
+struct SyncProgress {
+    /// The ticket of the last durable record.
     synced: u64,
-    failure: Option<Failure>,
+    failure: Option<JournalFailure>,
 }
 
 #[derive(Debug, Clone)]
-struct Failure {
+struct JournalFailure {
     action: &'static str,
     source: Arc<io::Error>,
 }
 
 impl JournalWriter {
-    /// Starts the thread. `live` is asked when the journal may need a rewrite.
+    /// Starts the writer thread, which consults `live` to decide on and perform rewrites.
     ///
     /// # Errors
-    /// [`PoolError::Journal`] if there is no thread to be had.
+    /// Returns [`PoolError::Journal`] if the thread cannot be spawned.
     pub(crate) fn start(file: JournalFile, live: Weak<dyn LiveTransactions>) -> Result<Self, PoolError> {
         let path = file.path().to_owned();
-        let queue = Queue { buffer: RecordBuffer::default(), ticket: 1, urgency: None, closed: false };
-        let shared = Arc::new(Shared { queue: Mutex::new(queue), wake: Condvar::new() });
-        let (sender, progress) = watch::channel(Progress::default());
-        let worker = Worker { file, shared: shared.clone(), live, progress: sender, last_transactions: 0 };
+        let queue = JournalQueue { buffer: RecordBuffer::default(), ticket: 1, urgency: None, closed: false };
+        let shared = Arc::new(WriterShared { queue: Mutex::new(queue), wake: Condvar::new() });
+        let (sender, progress) = watch::channel(SyncProgress::default());
+        let worker = JournalWorker { file, shared: shared.clone(), live, progress: sender, last_transactions: 0 };
         let thread = thread::Builder::new()
             .name("pool-journal".into())
             .spawn(move || worker.run())
-            .map_err(|error| PoolError::journal(&path, "start its thread", error))?;
+            .map_err(|error| PoolError::journal(&path, "start the writer thread", error))?;
         Ok(Self { path, shared, progress, thread: Some(thread) })
     }
 
-    /// Queues a transaction for the next record. Durable when [`Self::durable`] says so.
+    /// Queues a transaction for the next record. It is durable once [`Self::durable`] completes for the returned
+    /// ticket.
     pub(crate) fn push(&self, sender: &Address, encoded: &[u8], urgency: Urgency) -> Ticket {
         let mut queue = self.shared.queue.lock();
         let wakes = Some(urgency) > queue.urgency;
@@ -110,7 +114,7 @@ impl JournalWriter {
         ticket
     }
 
-    /// Waits until the record is on disk.
+    /// Waits until the ticket's record is durable.
     pub(crate) async fn durable(&self, ticket: Ticket) -> Result<(), PoolError> {
         let mut progress = self.progress.clone();
         let done = progress.wait_for(|progress| progress.synced >= ticket.0 || progress.failure.is_some()).await;
@@ -121,7 +125,7 @@ impl JournalWriter {
         }
     }
 
-    /// The failure that ended it, if one did.
+    /// Returns an error if the writer has failed.
     pub(crate) fn failed(&self) -> Result<(), PoolError> {
         match &self.progress.borrow().failure {
             Some(failure) => Err(self.error(Some(failure))),
@@ -129,7 +133,7 @@ impl JournalWriter {
         }
     }
 
-    /// Waits for the failure that ends it.
+    /// Waits until the writer fails, and returns the error.
     pub(crate) async fn failure(&self) -> PoolError {
         let mut progress = self.progress.clone();
         match progress.wait_for(|progress| progress.failure.is_some()).await {
@@ -138,10 +142,10 @@ impl JournalWriter {
         }
     }
 
-    fn error(&self, failure: Option<&Failure>) -> PoolError {
+    fn error(&self, failure: Option<&JournalFailure>) -> PoolError {
         let (action, source) = match failure {
             Some(failure) => (failure.action, failure.source.clone()),
-            None => ("reach its thread", Arc::new(io::Error::other("the thread is gone"))),
+            None => ("reach the writer thread", Arc::new(io::Error::other("the thread has exited"))),
         };
         PoolError::Journal { path: self.path.clone(), action, source }
     }
@@ -151,23 +155,22 @@ impl Drop for JournalWriter {
     fn drop(&mut self) {
         self.shared.queue.lock().closed = true;
         self.shared.wake.notify_one();
-        // The thread holds the pool while it rewrites, so it may be the one that drops it.
-        if let Some(thread) = self.thread.take().filter(|thread| thread.thread().id() != thread::current().id()) {
+        if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-struct Worker {
+struct JournalWorker {
     file: JournalFile,
-    shared: Arc<Shared>,
+    shared: Arc<WriterShared>,
     live: Weak<dyn LiveTransactions>,
-    progress: watch::Sender<Progress>,
-    /// In the last record.
+    progress: watch::Sender<SyncProgress>,
+    /// The number of entries in the previous record.
     last_transactions: u32,
 }
 
-impl Worker {
+impl JournalWorker {
     fn run(mut self) {
         let mut buffer = RecordBuffer::default();
         while let Some(ticket) = self.next_record(&mut buffer) {
@@ -175,13 +178,14 @@ impl Worker {
             if result.is_ok() {
                 self.progress.send_modify(|progress| progress.synced = ticket);
             }
-            if let Err(error) = result.and_then(|()| self.rewrite_if_mostly_gone()) {
+            if let Err(error) = result.and_then(|()| self.rewrite_if_mostly_obsolete()) {
                 return self.fail(error);
             }
         }
     }
 
-    /// Waits for transactions and takes them; `None` when the pool is gone.
+    /// Waits for entries, moves them into `buffer` and returns their ticket. Returns `None` once the pool has been
+    /// dropped.
     fn next_record(&mut self, buffer: &mut RecordBuffer) -> Option<u64> {
         let mut queue = self.shared.queue.lock();
         while queue.buffer.is_empty() {
@@ -190,7 +194,7 @@ impl Worker {
             }
             self.shared.wake.wait(&mut queue);
         }
-        let can_wait = |queue: &mut Queue| queue.urgency == Some(Urgency::Soon) && !queue.closed;
+        let can_wait = |queue: &mut JournalQueue| queue.urgency == Some(Urgency::Soon) && !queue.closed;
         self.shared.wake.wait_while_for(&mut queue, can_wait, GOSSIP_GATHER_MAX);
         if queue.urgency == Some(Urgency::Now) && self.last_transactions >= BUSY_TRANSACTIONS {
             let start = Instant::now();
@@ -208,13 +212,14 @@ impl Worker {
         Some(ticket)
     }
 
-    /// Everything that was acknowledged is in the pool or was taken out of it for a reason (it is in a durable block,
-    /// was replaced, evicted or refused), so a file of the pool's transactions loses nothing. What is queued for
-    /// the next record may come twice.
-    fn rewrite_if_mostly_gone(&mut self) -> Result<(), PoolError> {
+    /// Rewrites the journal if most of it is obsolete.
+    ///
+    /// No acknowledged transaction is lost, because each is either still pooled or was included in a durable block,
+    /// replaced, evicted or rejected. Entries that are queued for the next record may be written twice.
+    fn rewrite_if_mostly_obsolete(&mut self) -> Result<(), PoolError> {
         let Some(live) = self.live.upgrade() else { return Ok(()) };
         let (bytes, count) = live.size();
-        if !self.file.is_mostly_gone(bytes, count) {
+        if !self.file.is_mostly_obsolete(bytes, count) {
             return Ok(());
         }
         let all = live.all();
@@ -225,10 +230,10 @@ impl Worker {
     }
 
     fn fail(self, error: PoolError) {
-        error!(%error, "the transaction journal failed: the pool takes nothing any more");
+        error!(%error, "transaction journal failed; rejecting all further transactions");
         let failure = match error {
-            PoolError::Journal { action, source, .. } => Failure { action, source },
-            other => Failure { action: "write it", source: Arc::new(io::Error::other(other.to_string())) },
+            PoolError::Journal { action, source, .. } => JournalFailure { action, source },
+            other => JournalFailure { action: "write", source: Arc::new(io::Error::other(other.to_string())) },
         };
         self.progress.send_modify(|progress| progress.failure = Some(failure));
     }

@@ -1,6 +1,6 @@
-//! Blob transactions: taken with their blobs on Ethereum's own chains, kept without them.
+//! Tests that Ethereum chains accept blob transactions with their sidecars and store them without.
 use super::*;
-use crate::{BLOB_TRANSACTION_BYTES_MAX, TxPool, transaction::receive};
+use crate::{BLOB_TRANSACTION_BYTES_MAX, TxPool, transaction::decode_submission};
 use alloy_consensus::{SidecarBuilder, Signed, SimpleCoder, TxEip4844};
 use alloy_eips::eip7594::BlobTransactionSidecarVariant;
 
@@ -16,7 +16,7 @@ fn blob_transaction(versioned_hashes: Vec<B256>) -> TxEip4844 {
     }
 }
 
-/// Blobs of this text, with one proof a blob (EIP-4844) or one a cell (EIP-7594).
+/// Builds a sidecar with one proof per blob (EIP-4844) or one per cell (EIP-7594).
 fn sidecar(cell_proofs: bool) -> BlobTransactionSidecarVariant {
     let builder = SidecarBuilder::<SimpleCoder>::from_slice(b"a reading of a pump");
     if cell_proofs {
@@ -30,10 +30,10 @@ fn hashes(sidecar: &BlobTransactionSidecarVariant) -> Vec<B256> {
     sidecar.versioned_hashes().collect()
 }
 
-/// The network form, signed by key 1.
+/// Returns the network form, signed with key 1, and the transaction hash.
 fn with_blobs(transaction: TxEip4844, sidecar: BlobTransactionSidecarVariant) -> (Vec<u8>, B256) {
     let signature = sign_message(key(1), transaction.signature_hash()).unwrap();
-    // The hash leaves the blobs out.
+    // The hash does not cover the sidecar.
     let without: Transaction = transaction.clone().into_signed(signature).into();
     let hash = keccak256(without.encoded_2718());
     let signed = Signed::new_unhashed(transaction.with_sidecar(sidecar), signature);
@@ -41,7 +41,7 @@ fn with_blobs(transaction: TxEip4844, sidecar: BlobTransactionSidecarVariant) ->
 }
 
 fn check(encoded: &[u8]) -> Result<(), PoolError> {
-    let received = receive(encoded, true)?;
+    let received = decode_submission(encoded, true)?;
     rules_with_blobs(SpecId::OSAKA).check(&received.transaction)?;
     received.blobs.expect("a blob transaction").check()
 }
@@ -52,43 +52,46 @@ fn pool(dir: &std::path::Path) -> TxPool {
 }
 
 #[test]
-fn both_forms_of_proofs_are_checked() {
+fn accepts_blob_proofs_and_cell_proofs() {
     for cell_proofs in [false, true] {
         let blobs = sidecar(cell_proofs);
         let (encoded, hash) = with_blobs(blob_transaction(hashes(&blobs)), blobs);
-        assert_eq!(receive(&encoded, true).map(|received| received.hash).ok(), Some(hash));
+        assert_eq!(decode_submission(&encoded, true).map(|received| received.hash).ok(), Some(hash));
         check(&encoded).unwrap();
     }
 }
 
 #[test]
-fn wrong_blobs_are_named() {
+fn rejects_invalid_sidecars() {
     let right = sidecar(true);
     let transaction = blob_transaction(hashes(&right));
-    let refusal = |transaction: TxEip4844, blobs| message(check(&with_blobs(transaction, blobs).0));
+    let rejection = |transaction: TxEip4844, blobs| message(check(&with_blobs(transaction, blobs).0));
 
     let other = vec![B256::repeat_byte(1)];
-    assert!(refusal(blob_transaction(other), right.clone()).starts_with("invalid blobs: wrong versioned hash"));
+    assert!(rejection(blob_transaction(other), right.clone()).starts_with("invalid blobs: wrong versioned hash"));
     let two = [hashes(&right), hashes(&right)].concat();
-    assert_eq!(refusal(blob_transaction(two), right.clone()), "invalid blobs: 1 blobs and 1 commitments for 2 hashes");
-    assert_eq!(refusal(blob_transaction(Vec::new()), right.clone()), "blobless blob transaction");
+    assert_eq!(
+        rejection(blob_transaction(two), right.clone()),
+        "invalid blobs: 1 blobs and 1 commitments for 2 hashes"
+    );
+    assert_eq!(rejection(blob_transaction(Vec::new()), right.clone()), "blobless blob transaction");
     let free = TxEip4844 { max_fee_per_blob_gas: 0, ..transaction.clone() };
-    assert!(refusal(free, right.clone()).ends_with("blob fee cap 0, minimum needed 1"));
+    assert!(rejection(free, right.clone()).ends_with("blob fee cap 0, minimum needed 1"));
 
     let mut blobs = right.clone().into_eip7594().unwrap();
     blobs.blobs[0][40] ^= 1;
     let changed = BlobTransactionSidecarVariant::Eip7594(blobs);
-    assert_eq!(refusal(transaction, changed), "invalid blobs: invalid KZG proof");
+    assert_eq!(rejection(transaction, changed), "invalid blobs: invalid KZG proof");
 }
 
 #[test]
-fn six_blobs_are_the_most() {
-    let one = sidecar(false).into_eip4844().unwrap();
+fn blob_count_and_size_are_limited() {
+    let single = sidecar(false).into_eip4844().unwrap();
     let many = |count: usize| {
-        let mut blobs = one.clone();
-        blobs.blobs = vec![one.blobs[0]; count];
-        blobs.commitments = vec![one.commitments[0]; count];
-        blobs.proofs = vec![one.proofs[0]; count];
+        let mut blobs = single.clone();
+        blobs.blobs = vec![single.blobs[0]; count];
+        blobs.commitments = vec![single.commitments[0]; count];
+        blobs.proofs = vec![single.proofs[0]; count];
         let blobs = BlobTransactionSidecarVariant::Eip4844(blobs);
         with_blobs(blob_transaction(hashes(&blobs)), blobs).0
     };
@@ -96,22 +99,23 @@ fn six_blobs_are_the_most() {
     check(&many(6)).unwrap();
     assert_eq!(message(check(&many(7))), "too many blobs in transaction: have 7, permitted 6");
     let above = BLOB_TRANSACTION_BYTES_MAX + 1;
-    let text = message(receive(&[&[3][..], &vec![0; above - 1]].concat(), true).map(|_| ()));
+    let text = message(decode_submission(&[&[3][..], &vec![0; above - 1]].concat(), true).map(|_| ()));
     assert_eq!(text, format!("oversized data: transaction size {above}, limit 1048576"));
 }
 
 #[test]
-fn the_form_of_blocks_is_not_taken_from_clients() {
+fn rejects_missing_sidecar_and_unsupported_network() {
     let blobs = sidecar(true);
     let without: Transaction = sign(1, blob_transaction(hashes(&blobs)));
     let encoded = without.encoded_2718();
-    assert_eq!(message(receive(&encoded, true).map(|_| ())), "missing sidecar in blob transaction");
-    let refused = message(receive(&with_blobs(blob_transaction(hashes(&blobs)), blobs).0, false).map(|_| ()));
-    assert_eq!(refused, "transaction type not supported: this network takes no blob transactions");
+    assert_eq!(message(decode_submission(&encoded, true).map(|_| ())), "missing sidecar in blob transaction");
+    let rejected =
+        message(decode_submission(&with_blobs(blob_transaction(hashes(&blobs)), blobs).0, false).map(|_| ()));
+    assert_eq!(rejected, "transaction type not supported: this network does not accept blob transactions");
 }
 
 #[tokio::test]
-async fn a_blob_transaction_is_kept_without_its_blobs_over_a_restart() {
+async fn blob_transaction_survives_a_restart_without_its_sidecar() {
     let dir = tempfile::tempdir().unwrap();
     let blobs = sidecar(true);
     let (encoded, hash) = with_blobs(blob_transaction(hashes(&blobs)), blobs);
@@ -120,14 +124,14 @@ async fn a_blob_transaction_is_kept_without_its_blobs_over_a_restart() {
         assert_eq!(pool.submit(encoded.clone().into()).await.unwrap(), hash);
         assert_eq!(message(pool.submit(encoded.into()).await), "already known");
     }
-    let kept = pool(dir.path()).get(&hash).expect("the journal has it");
+    let kept = pool(dir.path()).get(&hash).expect("the transaction must be restored from the journal");
     assert!(kept.bytes < 1_000, "{} bytes", kept.bytes);
     assert_eq!(kept.cost, U256::from(21_000u64 * 1_000_000_000 + 131_072 * 7));
 }
 
 proptest::proptest! {
     #[test]
-    fn no_bytes_make_the_reader_panic(bytes: Vec<u8>) {
-        let _ = receive(&[&[3][..], &bytes].concat(), true);
+    fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
+        let _ = decode_submission(&[&[3][..], &bytes].concat(), true);
     }
 }

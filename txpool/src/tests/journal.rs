@@ -1,11 +1,11 @@
-//! What a crash, or worse, may leave of the journal.
+//! Tests of journal recovery after crashes and corruption.
 use super::*;
 use crate::journal::{JournalFile, RecordBuffer};
 use std::{fs, path::Path};
 
 const HEADER_BYTES: usize = 40;
 
-/// What one record of each list holds, and the file's bytes up to the end of each.
+/// Writes one record per list, and returns the end offsets of the header and of each record.
 fn write(path: &Path, records: &[Vec<PooledTransaction>]) -> Vec<usize> {
     let mut file = JournalFile::open(path, &mut |_| panic!("a new journal is empty")).unwrap();
     let mut ends = vec![HEADER_BYTES];
@@ -21,7 +21,7 @@ fn write(path: &Path, records: &[Vec<PooledTransaction>]) -> Vec<usize> {
     ends
 }
 
-/// In memory where that is possible: thousands of files are synced here.
+/// Creates a temporary directory, in memory if possible because these tests sync thousands of files.
 fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -46,7 +46,7 @@ fn hashes(records: &[Vec<PooledTransaction>]) -> Vec<B256> {
 }
 
 #[test]
-fn everything_synced_is_back_wherever_the_file_ends() {
+fn restores_synced_records_after_truncation_at_any_offset() {
     let dir = directory();
     let path = dir.path().join("j");
     let records = records();
@@ -55,7 +55,7 @@ fn everything_synced_is_back_wherever_the_file_ends() {
     let whole = fs::read(&path).unwrap();
     for length in HEADER_BYTES..=ends[4] {
         let synced = ends.iter().filter(|end| **end <= length).count() - 1;
-        // Cut, and cut but with the room still there.
+        // Truncate the file, both with and without preallocated zeros after the cut.
         for fill in [0, 1_000] {
             let mut bytes = whole[..length].to_vec();
             bytes.resize(length + fill, 0);
@@ -64,7 +64,7 @@ fn everything_synced_is_back_wherever_the_file_ends() {
             if length % 16 != 0 && !ends.contains(&length) {
                 continue;
             }
-            // The cut is for good, and what is appended then is found.
+            // The torn record is removed permanently, and records appended afterward are readable.
             let mut file = JournalFile::open(&path, &mut |_| {}).unwrap();
             let more = pooled(sender(9), transfer(9, 1, 1));
             let mut buffer = RecordBuffer::default();
@@ -81,7 +81,7 @@ fn everything_synced_is_back_wherever_the_file_ends() {
 }
 
 #[test]
-fn a_flipped_bit_is_reported_or_drops_the_last_record() {
+fn flipped_bit_is_reported_or_drops_the_last_record() {
     let dir = directory();
     let path = dir.path().join("j");
     let records = records();
@@ -95,7 +95,7 @@ fn a_flipped_bit_is_reported_or_drops_the_last_record() {
         let result = read(&path);
         if position < ends[3] {
             let text = message(result);
-            assert!(text.contains("damaged at byte") || text.contains("is newer than"), "{position}: {text}");
+            assert!(text.contains("corrupt at byte") || text.contains("is newer than"), "{position}: {text}");
         } else {
             assert_eq!(result.unwrap(), hashes(&records[..3]), "{position}");
         }
@@ -103,7 +103,7 @@ fn a_flipped_bit_is_reported_or_drops_the_last_record() {
 }
 
 #[test]
-fn a_torn_record_of_which_only_the_end_arrived_is_cut() {
+fn truncates_torn_record_with_a_missing_start() {
     let dir = directory();
     let path = dir.path().join("j");
     let records = records();
@@ -115,10 +115,10 @@ fn a_torn_record_of_which_only_the_end_arrived_is_cut() {
 }
 
 #[test]
-fn a_transaction_cannot_pass_for_a_record() {
+fn transaction_data_cannot_forge_a_record() {
     let dir = directory();
     let path = dir.path().join("j");
-    // A record of another journal, with a high sequence, inside of a transaction in the last record.
+    // Embed records from another journal, with higher sequence numbers, in a transaction of the last record.
     let other = dir.path().join("other");
     let ends = write(&other, &records());
     let bait = fs::read(&other).unwrap()[ends[2]..ends[4]].to_vec();
@@ -131,7 +131,7 @@ fn a_transaction_cannot_pass_for_a_record() {
 }
 
 #[test]
-fn a_rewrite_has_the_live_ones_and_nothing_unfinished_is_read() {
+fn rewrite_keeps_live_transactions_and_ignores_incomplete_files() {
     let dir = directory();
     let path = dir.path().join("pool.journal");
     write(&path, &records());
@@ -140,15 +140,15 @@ fn a_rewrite_has_the_live_ones_and_nothing_unfinished_is_read() {
     fs::write(path.with_extension("new"), b"unfinished").unwrap();
     let file = JournalFile::create(&path, &live).unwrap();
     assert_eq!(read(&path).unwrap(), expected);
-    // A crash between write and rename leaves the old file, and a new one that is removed.
+    // A crash before the rename leaves the old file intact, and the incomplete new file is removed.
     fs::write(path.with_extension("new"), b"unfinished").unwrap();
     assert_eq!(read(&path).unwrap(), expected);
     assert!(!path.with_extension("new").exists());
-    assert!(!file.is_mostly_gone(0, 0));
+    assert!(!file.is_mostly_obsolete(0, 0));
 }
 
 #[test]
-fn room_is_made_as_records_come() {
+fn file_grows_beyond_its_preallocation() {
     let dir = directory();
     let path = dir.path().join("j");
     let large = |nonce| pooled(sender(1), TxEip1559 { input: vec![7; 120_000].into(), ..transfer(nonce, 1, 1) });
@@ -159,12 +159,12 @@ fn room_is_made_as_records_come() {
 }
 
 #[test]
-fn no_journal_no_directory_and_no_access_are_named() {
+fn reports_missing_directory_and_foreign_file() {
     let dir = directory();
     let missing = dir.path().join("missing").join("j");
     let text = message(JournalFile::open(&missing, &mut |_| {}));
-    assert!(text.contains("cannot write a new one") && text.contains("missing"), "{text}");
+    assert!(text.contains("cannot create") && text.contains("missing"), "{text}");
     fs::write(dir.path().join("text"), "this is a text file, long enough for a header").unwrap();
     let text = message(read(&dir.path().join("text")));
-    assert!(text.contains("damaged at byte 0") && text.contains("move it away"), "{text}");
+    assert!(text.contains("corrupt at byte 0") && text.contains("move it away"), "{text}");
 }

@@ -1,4 +1,4 @@
-//! What the tests share: keys, transactions, rules and a chain in memory.
+//! Shared test fixtures: keys, transactions, rules and a mock chain.
 mod blobs;
 mod journal;
 mod model;
@@ -9,7 +9,7 @@ mod state;
 
 use crate::{
     PoolConfig, PoolError, PooledTransaction,
-    head::Chain,
+    head::PoolChain,
     rules::NextBlockRules,
     sender::SenderAccount,
     state::{AccountAt, PoolState},
@@ -30,7 +30,7 @@ use std::{
 pub(super) const CHAIN_ID: u64 = 1337;
 pub(super) const BLOCK_GAS: u64 = 30_000_000;
 
-/// One of Ethereum's own chains: Istanbul at block and second 0, then a fork at each.
+/// An Ethereum chain that starts with Istanbul and activates another fork at each block and second.
 static ETHEREUM: LazyLock<Arc<ChainSpec>> = LazyLock::new(|| {
     let genesis = br#"{"gasLimit": "0x1c9c380", "difficulty": "0x1", "alloc": {}, "config": {
         "chainId": 1337, "homesteadBlock": 0, "eip150Block": 0, "eip155Block": 0, "eip158Block": 0, "byzantiumBlock": 0,
@@ -48,7 +48,7 @@ static PERVADE: LazyLock<Arc<ChainSpec>> = LazyLock::new(|| {
     Arc::new(ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap())
 });
 
-/// Of a Pervade network; before Osaka, of one of Ethereum's own chains.
+/// Returns the rules of a Pervade network for Osaka, and those of an Ethereum chain for earlier forks.
 pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
     let number = FORKS.iter().position(|known| *known == fork).unwrap() as u64;
     NextBlockRules {
@@ -61,11 +61,11 @@ pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
         transaction_gas_limit: TRANSACTION_GAS_MAX,
         free_gas: false,
         min_tip: 0,
-        takes_unprotected: false,
+        accepts_unprotected: false,
     }
 }
 
-/// Of one of Ethereum's own chains.
+/// Returns the rules of an Ethereum chain.
 pub(super) fn rules_with_blobs(fork: SpecId) -> NextBlockRules {
     NextBlockRules { spec: ETHEREUM.clone(), ..rules_of(fork) }
 }
@@ -90,7 +90,7 @@ pub(super) fn key(index: u64) -> B256 {
     keccak256(index.to_be_bytes())
 }
 
-/// Address of `key(index)`.
+/// Returns the address of `key(index)`.
 pub(super) fn address(index: u64) -> Address {
     let tx = transfer(0, 1, 1);
     let signed = sign(index, tx);
@@ -135,13 +135,13 @@ where
     sign(index, transaction).encoded_2718().into()
 }
 
-/// Not really signed: for tests below the recovery of senders.
+/// Builds a transaction with a fake signature, for tests that bypass sender recovery.
 pub(super) fn pooled(sender: Address, transaction: TxEip1559) -> PooledTransaction {
     pooled_at(sender, transaction, Instant::now())
 }
 
 pub(super) fn pooled_at(sender: Address, transaction: TxEip1559, now: Instant) -> PooledTransaction {
-    // The sender in the signature makes hashes differ between senders.
+    // Putting the sender in the signature gives each sender distinct hashes.
     let r = U256::from_be_slice(sender.as_slice());
     let transaction: Transaction = transaction.into_signed(Signature::new(r, U256::from(1), false)).into();
     let (hash, bytes) = (*transaction.tx_hash(), transaction.encode_2718_len());
@@ -160,7 +160,7 @@ pub(super) fn at(block: u64, account: SenderAccount) -> Option<AccountAt> {
     Some(AccountAt { block, account })
 }
 
-/// Senders in memory: unknown ones are rich.
+/// A mock chain in which unknown senders have a large balance.
 #[derive(Clone, Default)]
 pub(super) struct Accounts {
     pub(super) block: Arc<Mutex<u64>>,
@@ -168,7 +168,7 @@ pub(super) struct Accounts {
     pub(super) reads: Arc<Mutex<usize>>,
 }
 
-impl Chain for Accounts {
+impl PoolChain for Accounts {
     fn sender(&self, address: &Address) -> Result<AccountAt, PoolError> {
         *self.reads.lock() += 1;
         let account = self.accounts.lock().get(address).copied().unwrap_or(rich(0));
@@ -185,5 +185,5 @@ impl Chain for Accounts {
 }
 
 pub(super) fn message<T: std::fmt::Debug>(result: Result<T, PoolError>) -> String {
-    result.expect_err("a refusal").to_string()
+    result.expect_err("expected an error").to_string()
 }

@@ -1,8 +1,8 @@
-//! The pool against a model that knows nothing of counters and indices.
+//! Property tests that compare the pool with a simple model without counters or indexes.
 use super::*;
 use crate::{
     BestTransactions,
-    state::{Insertion, Origin},
+    state::{Insertion, InsertionOrigin},
 };
 use pervade_evm_ext::TransactionSource;
 use proptest::prelude::*;
@@ -26,7 +26,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What is in the pool, as a plain list; and the accounts.
+/// The pool as a plain list of transactions, with the sender accounts.
 #[derive(Default)]
 struct Model {
     transactions: Vec<PooledTransaction>,
@@ -39,13 +39,13 @@ impl Model {
         self.accounts.get(sender).copied().unwrap_or(SenderAccount { nonce: 0, balance: U256::from(2_000_000) })
     }
 
-    fn of(&self, sender: &Address) -> BTreeMap<u64, &PooledTransaction> {
+    fn transactions_of(&self, sender: &Address) -> BTreeMap<u64, &PooledTransaction> {
         self.transactions.iter().filter(|tx| tx.sender == *sender).map(|tx| (tx.nonce, tx)).collect()
     }
 
     fn executable(&self, sender: &Address) -> Vec<&PooledTransaction> {
         let account = self.account(sender);
-        let own = self.of(sender);
+        let own = self.transactions_of(sender);
         let mut left = account.balance;
         (account.nonce..)
             .map_while(|nonce| {
@@ -62,7 +62,7 @@ impl Model {
         let others = executable.iter().filter(|tx| tx.nonce != new.nonce).map(|tx| tx.cost);
         let pays = |new: u128, old: u128| new > old && new * 100 >= (old * 110) / 100 * 100;
         let raises = self
-            .of(&new.sender)
+            .transactions_of(&new.sender)
             .get(&new.nonce)
             .is_none_or(|old| pays(new.fee_cap, old.fee_cap) && pays(new.tip_cap, old.tip_cap));
         let total = others.fold(new.cost, |sum, cost| sum + cost);
@@ -80,7 +80,7 @@ impl Model {
             let queue = &state.senders[sender];
             assert_eq!(queue.executable, executable.len());
             assert_eq!(queue.executable_cost, executable.iter().map(|tx| tx.cost).sum::<U256>());
-            let expected: Vec<_> = self.of(sender).values().map(|tx| tx.hash).collect();
+            let expected: Vec<_> = self.transactions_of(sender).values().map(|tx| tx.hash).collect();
             let found: Vec<_> = queue.transactions.values().map(|tx| tx.hash).collect();
             assert_eq!(found, expected);
             pending += executable.len();
@@ -88,20 +88,20 @@ impl Model {
         assert_eq!((state.status().pending, state.status().queued), (pending, self.transactions.len() - pending));
     }
 
-    /// The order of offers, by trying all firsts again and again.
+    /// Computes the inclusion order by repeatedly picking the best first transaction of any sender.
     fn offers(&self, state: &PoolState, base_fee: u64) -> Vec<B256> {
         let senders: std::collections::BTreeSet<_> = self.transactions.iter().map(|tx| tx.sender).collect();
-        let mut lines: Vec<Vec<&PooledTransaction>> = senders.iter().map(|sender| self.executable(sender)).collect();
+        let mut queues: Vec<Vec<&PooledTransaction>> = senders.iter().map(|sender| self.executable(sender)).collect();
         let mut offers = Vec::new();
         loop {
-            lines.retain(|line| line.first().is_some_and(|tx| tx.fee_cap >= u128::from(base_fee)));
-            let best = lines.iter_mut().max_by_key(|line| {
-                let first = line[0];
+            queues.retain(|queue| queue.first().is_some_and(|tx| tx.fee_cap >= u128::from(base_fee)));
+            let best = queues.iter_mut().max_by_key(|queue| {
+                let first = queue[0];
                 let tip = (first.fee_cap - u128::from(base_fee)).min(first.tip_cap);
                 (tip, std::cmp::Reverse(state.get(&first.hash).unwrap().order))
             });
             match best {
-                Some(line) => offers.push(line.remove(0).hash),
+                Some(queue) => offers.push(queue.remove(0).hash),
                 None => return offers,
             }
         }
@@ -115,7 +115,8 @@ fn apply(step: &Step, state: &mut PoolState, model: &mut Model) {
             let new = pooled(sender, transfer(*nonce, fee_cap, u128::from(*tip_cap).min(fee_cap)));
             let known = model.transactions.iter().any(|tx| tx.hash == new.hash);
             let expected = !known && model.accepts(&new);
-            let result = state.insert(&new, at(model.head, model.account(&sender)), Origin::Client, Instant::now());
+            let result =
+                state.insert(&new, at(model.head, model.account(&sender)), InsertionOrigin::Client, Instant::now());
             assert_eq!(matches!(result, Ok(Insertion::Added(_))), expected, "{result:?}");
             if expected {
                 model.transactions.retain(|tx| (tx.sender, tx.nonce) != (new.sender, new.nonce));
@@ -139,9 +140,9 @@ fn apply(step: &Step, state: &mut PoolState, model: &mut Model) {
             assert_eq!(promoted.iter().map(|tx| tx.hash).collect::<Vec<_>>(), new);
         }
         Step::Remove { index } => {
-            if let Some(gone) = model.transactions.get(*index).map(|tx| tx.hash) {
-                model.transactions.retain(|tx| tx.hash != gone);
-                state.remove(&[gone]);
+            if let Some(removed) = model.transactions.get(*index).map(|tx| tx.hash) {
+                model.transactions.retain(|tx| tx.hash != removed);
+                state.remove(&[removed]);
             }
         }
         Step::BaseFee { wei } => {
@@ -152,7 +153,7 @@ fn apply(step: &Step, state: &mut PoolState, model: &mut Model) {
     }
 }
 
-/// A block that changes no account.
+/// Advances the pool by a block that changes no account.
 fn advance(state: &mut PoolState, head: u64, rules: NextBlockRules) {
     state.advance(head, rules, &[], std::iter::empty(), |_, account| account, Instant::now());
 }
@@ -163,7 +164,7 @@ fn take_all(mut best: BestTransactions) -> Vec<B256> {
 
 proptest! {
     #[test]
-    fn pool_is_what_the_model_says(steps in prop::collection::vec(step(), 1..80)) {
+    fn pool_matches_the_model(steps in prop::collection::vec(step(), 1..80)) {
         let pool = Arc::new(Mutex::new(state(config())));
         let mut model = Model::default();
         for step in &steps {
@@ -175,7 +176,7 @@ proptest! {
             prop_assert_eq!(take_all(BestTransactions::new(pool.clone(), Some(base_fee))), expected);
         }
         let offers = model.offers(&pool.lock(), 0);
-        prop_assert_eq!(pool.lock().has_offers(), {
+        prop_assert_eq!(pool.lock().has_includable(), {
             let base_fee = pool.lock().rules().base_fee.unwrap();
             !model.offers(&pool.lock(), base_fee).is_empty()
         });
@@ -183,7 +184,7 @@ proptest! {
     }
 
     #[test]
-    fn limits_hold_whatever_comes(steps in prop::collection::vec(step(), 1..120)) {
+    fn limits_are_never_exceeded(steps in prop::collection::vec(step(), 1..120)) {
         let limits = PoolConfig { transactions_max: 9, bytes_max: 900, sender_transactions_max: 4, ..config() };
         let mut state = state(limits.clone());
         let mut head = 0;
@@ -193,7 +194,7 @@ proptest! {
                     let fee_cap = u128::from(*fee_cap);
                     let new = pooled(sender(*index), transfer(*nonce, fee_cap, u128::from(*tip_cap).min(fee_cap)));
                     let before: Vec<_> = state.by_arrival().iter().map(|tx| tx.hash).collect();
-                    if state.insert(&new, at(head, rich(0)), Origin::Client, Instant::now()).is_err() {
+                    if state.insert(&new, at(head, rich(0)), InsertionOrigin::Client, Instant::now()).is_err() {
                         prop_assert_eq!(state.len(), before.len());
                         for hash in before {
                             prop_assert!(state.get(&hash).is_some());
@@ -201,8 +202,8 @@ proptest! {
                     }
                 }
                 Step::Remove { index } => {
-                    let gone = state.by_arrival().get(*index).map(|tx| tx.hash);
-                    state.remove(gone.as_slice());
+                    let removed = state.by_arrival().get(*index).map(|tx| tx.hash);
+                    state.remove(removed.as_slice());
                 }
                 Step::Block { .. } | Step::BaseFee { .. } => {
                     head += 1;

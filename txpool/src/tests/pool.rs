@@ -1,4 +1,4 @@
-//! The whole pool: submission, restart, waiting, failure.
+//! Tests of the public pool API: submission, restart, waiting and failure.
 use super::*;
 use crate::{TxPool, journal::JournalFile};
 use pervade_chainspec::params::SYSTEM_ACCOUNT_KEY;
@@ -11,7 +11,7 @@ pub(super) fn open(dir: &Path, accounts: &Accounts) -> Result<TxPool, PoolError>
 }
 
 #[tokio::test]
-async fn acknowledged_ones_are_back_after_a_restart() {
+async fn acknowledged_transactions_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let accounts = Accounts::default();
     let pool = open(dir.path(), &accounts).unwrap();
@@ -23,7 +23,7 @@ async fn acknowledged_ones_are_back_after_a_restart() {
     }
     let before = pool.content();
     drop(pool);
-    // Meanwhile a block took the first of one sender, and another lost its money.
+    // During the restart, a block included one sender's first transaction, and another sender lost its funds.
     accounts.accounts.lock().insert(address(0), rich(1));
     accounts.accounts.lock().insert(address(1), SenderAccount::default());
     let pool = open(dir.path(), &accounts).unwrap();
@@ -42,7 +42,7 @@ async fn acknowledged_ones_are_back_after_a_restart() {
 }
 
 #[tokio::test]
-async fn the_content_is_shared_and_its_size_known_before() {
+async fn content_shares_transactions_and_matches_the_reported_size() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     for nonce in [0, 2] {
@@ -57,7 +57,7 @@ async fn the_content_is_shared_and_its_size_known_before() {
 }
 
 #[tokio::test]
-async fn what_was_dropped_stays_away_after_a_restart_and_comes_back_when_sent_again() {
+async fn dropped_transactions_are_not_restored_unless_resubmitted() {
     let dir = tempfile::tempdir().unwrap();
     let accounts = Accounts::default();
     let file = JournalFile::create(&dir.path().join("transactions.journal"), &[]).unwrap();
@@ -74,14 +74,14 @@ async fn what_was_dropped_stays_away_after_a_restart_and_comes_back_when_sent_ag
     let expected = [false, false, true, true, true];
     assert_eq!(kept(&pool), expected);
     drop(pool);
-    // There is room for all of them now.
+    // The reopened pool has capacity for all of them.
     for _ in 0..2 {
         assert_eq!(kept(&open(dir.path(), &accounts).unwrap()), expected);
     }
 }
 
 #[tokio::test]
-async fn refusals_come_in_geths_words_and_leave_nothing() {
+async fn rejections_use_geth_messages_and_leave_the_pool_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let first = encoded(1, transfer(0, 5, 5));
@@ -104,14 +104,14 @@ async fn refusals_come_in_geths_words_and_leave_nothing() {
 }
 
 #[tokio::test]
-async fn many_share_a_sync_and_each_gets_its_answer() {
+async fn submit_all_returns_a_result_per_transaction() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let mut batch: Vec<_> = (0..10).map(|nonce| encoded(1, transfer(nonce, 5, 5))).collect();
     batch.push(batch[0].clone());
-    let answers = pool.submit_all(batch).await;
-    assert_eq!(answers.iter().filter(|answer| answer.is_ok()).count(), 10);
-    assert!(matches!(answers[10], Err(PoolError::AlreadyKnown)));
+    let results = pool.submit_all(batch).await;
+    assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 10);
+    assert!(matches!(results[10], Err(PoolError::AlreadyKnown)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -146,7 +146,7 @@ async fn concurrent_submissions_all_arrive() {
 }
 
 #[tokio::test]
-async fn refused_offers_take_their_senders_rest_along() {
+async fn skipping_a_sender_omits_its_remaining_transactions() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     for nonce in 0..3 {
@@ -155,14 +155,14 @@ async fn refused_offers_take_their_senders_rest_along() {
     }
     let mut best = pool.best(Some(0));
     assert_eq!(best.next().unwrap().sender, address(1));
-    best.refuse();
+    best.skip_sender();
     let rest: Vec<_> = std::iter::from_fn(|| best.next().map(|offer| offer.sender)).collect();
     assert_eq!(rest, vec![address(2); 3]);
     assert!(pool.best(Some(10)).next().is_none());
 }
 
 #[tokio::test]
-async fn waiting_ends_with_something_to_propose() {
+async fn wait_for_pending_completes_once_a_transaction_is_executable() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let mut events = pool.subscribe();
@@ -181,20 +181,20 @@ async fn waiting_ends_with_something_to_propose() {
 }
 
 #[tokio::test]
-async fn a_journal_that_cannot_be_written_stops_the_pool() {
+async fn journal_write_failure_stops_the_pool() {
     let dir = tempfile::tempdir().unwrap();
     let file = JournalFile::create(&dir.path().join("j"), &[]).unwrap().without_write_access();
     let pool = TxPool::start(Box::new(Accounts::default()), state(config()), file).unwrap();
-    let refused = pool.submit(encoded(1, transfer(0, 5, 5))).await;
-    assert!(refused.as_ref().is_err_and(PoolError::is_fatal));
-    let text = message(refused);
-    assert!(text.contains("cannot append to it"), "{text}");
+    let rejected = pool.submit(encoded(1, transfer(0, 5, 5))).await;
+    assert!(rejected.as_ref().is_err_and(PoolError::is_fatal));
+    let text = message(rejected);
+    assert!(text.contains("cannot append"), "{text}");
     assert_eq!(message(pool.submit(encoded(2, transfer(0, 5, 5))).await), text);
     assert_eq!(pool.failure().await.to_string(), text);
 }
 
 #[tokio::test]
-async fn gossip_is_journaled_by_itself_or_with_a_clients_transaction() {
+async fn gossip_is_journaled_alone_or_with_a_client_transaction() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let [alone, before, own] = [0, 1, 2].map(|nonce| encoded(1, transfer(nonce, 5, 5)));
@@ -203,9 +203,9 @@ async fn gossip_is_journaled_by_itself_or_with_a_clients_transaction() {
         file.windows(encoded.len()).take(4_096).any(|bytes| bytes == encoded)
     };
     pool.admit_gossip(&alone).unwrap();
-    let begun = Instant::now();
+    let start = Instant::now();
     while !is_written(&alone) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "it is never written");
+        assert!(start.elapsed() < Duration::from_secs(30), "the gossiped transaction was never written");
         std::thread::yield_now();
     }
     pool.admit_gossip(&before).unwrap();

@@ -1,4 +1,4 @@
-//! Pool and blocks share the recovery of senders.
+//! Tests that the pool and block validation share sender recovery.
 use super::{pool::open, *};
 use alloy_primitives::uint;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit, with_local_recorder};
@@ -26,7 +26,7 @@ impl Recorder for Recoveries {
     }
 }
 
-/// How many senders this recovers.
+/// Returns the number of sender recoveries that `work` performs.
 fn recoveries(work: impl FnOnce()) -> u64 {
     let recorder = Recoveries::default();
     with_local_recorder(&recorder, work);
@@ -34,7 +34,7 @@ fn recoveries(work: impl FnOnce()) -> u64 {
 }
 
 #[tokio::test]
-async fn a_sender_is_recovered_once_whether_gossip_or_block_comes_first() {
+async fn sender_is_recovered_once_for_gossip_and_block() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let signed = |index| sign(index, transfer(0, 5, 5));
@@ -44,19 +44,23 @@ async fn a_sender_is_recovered_once_whether_gossip_or_block_comes_first() {
     assert_eq!((recoveries(|| gossip(0)), recoveries(|| block(0))), (1, 0));
     assert_eq!((recoveries(|| block(1)), recoveries(|| gossip(1))), (1, 0));
     let together = std::thread::scope(|scope| {
-        let heard = scope.spawn(|| recoveries(|| (100..300).for_each(gossip)));
-        recoveries(|| (100..300).for_each(block)) + heard.join().unwrap()
+        let gossiped = scope.spawn(|| recoveries(|| (100..300).for_each(gossip)));
+        recoveries(|| (100..300).for_each(block)) + gossiped.join().unwrap()
     });
     assert_eq!(together, 200);
 
     pool.submit(encoded(2, transfer(0, 5, 5))).await.unwrap();
     drop(pool);
     let pool = open(dir.path(), &Accounts::default()).unwrap();
-    assert_eq!(recoveries(|| assert_eq!(pool.recover_sender(&signed(0)), Some(address(0)))), 0, "the journal has it");
+    assert_eq!(
+        recoveries(|| assert_eq!(pool.recover_sender(&signed(0)), Some(address(0)))),
+        0,
+        "the journal stores the sender"
+    );
 }
 
 #[test]
-fn a_high_s_is_refused_although_a_block_has_cached_its_sender() {
+fn rejects_high_s_even_if_a_block_cached_the_sender() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let order = uint!(0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141_U256);

@@ -1,8 +1,8 @@
-//! Each rule at its limit and one past it, with the words that clients know.
+//! Tests each rule at its limit and one past it, with the error messages that clients expect.
 use super::*;
 use crate::{
     TRANSACTION_BYTES_MAX,
-    transaction::{decode, receive},
+    transaction::{decode, decode_submission},
 };
 use alloy_consensus::{TxEip2930, TxEip7702};
 use alloy_eips::{
@@ -31,7 +31,7 @@ fn set_code(authorizations: usize) -> TxEip7702 {
 }
 
 #[test]
-fn decoding_takes_all_bytes_and_knows_the_hash() {
+fn decode_consumes_all_bytes_and_caches_the_hash() {
     for transaction in [sign(1, transfer(3, 5, 4)), sign(1, legacy(7, 9))] {
         let bytes = transaction.encoded_2718();
         let (decoded, hash) = decode(&bytes).unwrap();
@@ -46,14 +46,14 @@ fn decoding_takes_all_bytes_and_knows_the_hash() {
 }
 
 #[test]
-fn what_is_no_transaction_is_named() {
+fn rejects_short_input_and_unknown_types() {
     assert_eq!(message(decode(&[])), "typed transaction too short");
     assert_eq!(message(decode(&[2])), "typed transaction too short");
     assert_eq!(message(decode(&[9, 0xc0])), "transaction type not supported");
     assert_eq!(message(decode(&[0, 0xc0])), "transaction type not supported");
     assert_eq!(
-        message(receive(&[3, 0xc0], false).map(|_| ())),
-        "transaction type not supported: this network takes no blob transactions"
+        message(decode_submission(&[3, 0xc0], false).map(|_| ())),
+        "transaction type not supported: this network does not accept blob transactions"
     );
 }
 
@@ -63,7 +63,7 @@ fn size_limit_is_128_kib() {
         let transaction = TxEip1559 { input: vec![1; input_bytes].into(), ..transfer(0, 1, 1) };
         encoded(1, transaction)
     };
-    // r or s may be a byte shorter with other contents: measure the frame with contents of about that size.
+    // The length of `r` or `s` can vary by a byte, so measure the overhead with input of a similar size.
     let frame = sized(TRANSACTION_BYTES_MAX - 1_000).len() - (TRANSACTION_BYTES_MAX - 1_000);
     let fits = (TRANSACTION_BYTES_MAX - frame - 4..).map(sized).find(|tx| tx.len() == TRANSACTION_BYTES_MAX).unwrap();
     assert!(decode(&fits).is_ok());
@@ -72,7 +72,7 @@ fn size_limit_is_128_kib() {
 }
 
 #[test]
-fn types_begin_with_their_forks() {
+fn transaction_types_require_their_forks() {
     let access = TxEip2930 { chain_id: CHAIN_ID, gas_limit: 21_000, ..Default::default() };
     assert_eq!(
         message(check(SpecId::ISTANBUL, access.clone())),
@@ -92,14 +92,14 @@ fn types_begin_with_their_forks() {
 }
 
 #[test]
-fn only_this_chain_and_protected() {
+fn requires_matching_chain_id_and_replay_protection() {
     let unprotected = TxLegacy { chain_id: None, ..legacy(0, 1) };
     assert_eq!(
         message(check(SpecId::OSAKA, unprotected)),
         "only replay-protected (EIP-155) transactions allowed over RPC"
     );
     let unprotected = TxLegacy { chain_id: None, ..legacy(0, 1) };
-    let lenient = NextBlockRules { takes_unprotected: true, ..rules_of(SpecId::OSAKA) };
+    let lenient = NextBlockRules { accepts_unprotected: true, ..rules_of(SpecId::OSAKA) };
     lenient.check(&sign(1, unprotected)).unwrap();
     assert_eq!(
         message(check(SpecId::OSAKA, TxEip1559 { chain_id: 5, ..transfer(0, 1, 1) })),
@@ -109,7 +109,7 @@ fn only_this_chain_and_protected() {
 }
 
 #[test]
-fn nonce_ends_below_its_largest_value() {
+fn rejects_maximum_nonce() {
     assert!(check(SpecId::OSAKA, transfer(u64::MAX - 1, 1, 1)).is_ok());
     assert_eq!(message(check(SpecId::OSAKA, transfer(u64::MAX, 1, 1))), "nonce has max value");
 }
@@ -192,7 +192,7 @@ where
 
 #[test]
 fn calldata_has_a_floor_since_prague() {
-    // 100 bytes of ones: 1,600 gas, but a floor of 40 each.
+    // The 100 nonzero bytes cost 1,600 gas, but the floor is 40 gas per byte.
     let with_gas = |gas_limit| TxEip1559 { gas_limit, input: vec![1; 100].into(), ..transfer(0, 1, 1) };
     assert!(check(SpecId::PRAGUE, with_gas(25_000)).is_ok());
     assert_eq!(

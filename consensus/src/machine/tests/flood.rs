@@ -1,16 +1,16 @@
-//! A validator's key in the wrong hands: what its holder can make others do.
-use super::{Bench, CHAIN, HEIGHT, NOW_S, POWERS, account, address, block, signer, turn, vote};
+//! Tests the limits on the work that a compromised validator key can cause.
+use super::{CHAIN, HEIGHT, Harness, NOW_S, POWERS, account, address, block, proposer_index, signer, vote};
 use crate::{
-    Action, BlockVerdict, Event, Offence, SignedVote, Signer, StartHeight, Verdict, VoteKind,
+    Action, BlockVerdict, Event, Offense, SignedVote, Signer, StartHeight, Verdict, VoteKind,
     gossip::GossipMessage,
-    log::LogEntry,
     machine::{
-        heard::{CONFLICTS_MAX, HEADS_PER_ROUND_MAX, PASS_MS, PROPOSALS_PER_ROUND_MAX},
-        patience::USELESS_PER_VALIDATOR_S,
+        seen::{CONFLICTS_MAX, FORWARD_INTERVAL_MS, HEADERS_PER_ROUND_MAX, PROPOSALS_PER_ROUND_MAX},
+        spam::SPAM_PER_VALIDATOR_PER_SECOND,
     },
     notice::Notice,
-    parts::PartsHead,
+    parts::PartsHeader,
     tests::members,
+    wal::WalEntry,
 };
 use alloy_primitives::{B256, keccak256};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ fn hash(number: usize) -> B256 {
     B256::left_padding_from(&(number + 1).to_be_bytes())
 }
 
-impl Bench {
+impl Harness {
     fn count(&self, wanted: impl Fn(&Action) -> bool) -> usize {
         self.actions.iter().filter(|action| wanted(action)).count()
     }
@@ -28,178 +28,180 @@ impl Bench {
         self.count(|action| matches!(action, Action::Verdict { verdict, .. } if *verdict == wanted))
     }
 
-    fn logged(&self, wanted: impl Fn(&LogEntry) -> bool) -> usize {
+    fn logged(&self, wanted: impl Fn(&WalEntry) -> bool) -> usize {
         let persists = self.actions.iter().filter_map(|action| match action {
             Action::Persist(persist) => Some(&persist.records),
             _ => None,
         });
-        persists.flatten().filter(|record| LogEntry::decode(record).is_ok_and(|entry| wanted(&entry))).count()
+        persists.flatten().filter(|record| WalEntry::decode(record).is_ok_and(|entry| wanted(&entry))).count()
     }
 
     fn logged_votes_of(&self, validator: u64) -> usize {
-        self.logged(|entry| matches!(entry, LogEntry::Vote(vote) if vote.validator == address(validator)))
+        self.logged(|entry| matches!(entry, WalEntry::Vote(vote) if vote.validator == address(validator)))
     }
 }
 
-/// Prevotes of one validator for many blocks in the first round.
-fn flood(bench: &mut Bench, validator: u64, count: usize) {
+/// Delivers prevotes from one validator for `count` different blocks in round 0.
+fn flood(harness: &mut Harness, validator: u64, count: usize) {
     for number in 0..count {
-        bench.hear(&GossipMessage::Vote(vote(validator, VoteKind::Prevote, HEIGHT, 0, hash(number))));
+        harness.receive(&GossipMessage::Vote(vote(validator, VoteKind::Prevote, HEIGHT, 0, hash(number))));
     }
 }
 
 #[test]
-fn of_a_flood_of_votes_one_counts_a_few_are_evidence_and_the_rest_is_dropped() {
-    let (mut bench, liar) = (Bench::new(), turn(1));
-    bench.propose(0, block().0, None);
-    bench.actions.clear();
-    flood(&mut bench, liar, 100);
-    assert_eq!(bench.verdicts(Verdict::Accept), 1 + CONFLICTS_MAX);
-    assert_eq!(bench.verdicts(Verdict::Ignore), 100 - 1 - CONFLICTS_MAX);
-    assert_eq!(bench.logged_votes_of(liar), 1 + CONFLICTS_MAX);
-    // Not even its signature is looked at any more: a bad one would be refused.
-    let unsigned = SignedVote { signature: Default::default(), ..vote(liar, VoteKind::Prevote, HEIGHT, 0, hash(999)) };
-    bench.hear(&GossipMessage::Vote(unsigned));
-    assert_eq!(bench.verdicts(Verdict::Reject), 0);
-    bench.hear(&GossipMessage::Vote(vote(liar, VoteKind::Precommit, HEIGHT, 0, hash(0))));
-    assert_eq!(bench.verdicts(Verdict::Accept), 2 + CONFLICTS_MAX, "its one vote of another kind counts");
+fn vote_flood_is_dropped_after_evidence_limit() {
+    let (mut harness, attacker) = (Harness::new(), proposer_index(1));
+    harness.propose(0, block().0, None);
+    harness.actions.clear();
+    flood(&mut harness, attacker, 100);
+    assert_eq!(harness.verdicts(Verdict::Accept), 1 + CONFLICTS_MAX);
+    assert_eq!(harness.verdicts(Verdict::Ignore), 100 - 1 - CONFLICTS_MAX);
+    assert_eq!(harness.logged_votes_of(attacker), 1 + CONFLICTS_MAX);
+    // The signature is no longer verified, so an invalid one is ignored instead of rejected.
+    let unsigned =
+        SignedVote { signature: Default::default(), ..vote(attacker, VoteKind::Prevote, HEIGHT, 0, hash(999)) };
+    harness.receive(&GossipMessage::Vote(unsigned));
+    assert_eq!(harness.verdicts(Verdict::Reject), 0);
+    harness.receive(&GossipMessage::Vote(vote(attacker, VoteKind::Precommit, HEIGHT, 0, hash(0))));
+    assert_eq!(harness.verdicts(Verdict::Accept), 2 + CONFLICTS_MAX, "a first vote of another kind should be accepted");
 }
 
 #[test]
-fn a_flood_before_a_height_begins_takes_no_place_of_others() {
-    let (mut bench, liar, other) = (Bench::new(), turn(1), turn(2));
-    flood(&mut bench, liar, 100);
-    bench.hear(&GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, B256::ZERO)));
-    assert_eq!(bench.verdicts(Verdict::Accept), 2 + CONFLICTS_MAX);
-    assert_eq!(bench.logged_votes_of(liar), 1 + CONFLICTS_MAX);
-    assert_eq!(bench.logged_votes_of(other), 1);
+fn flood_before_height_start_does_not_displace_other_votes() {
+    let (mut harness, attacker, other) = (Harness::new(), proposer_index(1), proposer_index(2));
+    flood(&mut harness, attacker, 100);
+    harness.receive(&GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, B256::ZERO)));
+    assert_eq!(harness.verdicts(Verdict::Accept), 2 + CONFLICTS_MAX);
+    assert_eq!(harness.logged_votes_of(attacker), 1 + CONFLICTS_MAX);
+    assert_eq!(harness.logged_votes_of(other), 1);
 }
 
 #[test]
-fn the_evidence_of_a_flood_is_as_much_as_is_kept() {
-    let (mut bench, liar) = (Bench::new(), turn(1));
-    bench.propose(0, block().0, None);
-    flood(&mut bench, liar, 100);
+fn vote_flood_produces_bounded_evidence() {
+    let (mut harness, attacker) = (Harness::new(), proposer_index(1));
+    harness.propose(0, block().0, None);
+    flood(&mut harness, attacker, 100);
     let next = StartHeight { height: HEIGHT + 1, parent_timestamp_s: NOW_S, validators: members(&POWERS) };
-    bench.step(Event::StartHeight(next));
+    harness.step(Event::StartHeight(next));
     let evidence =
-        |action: &Action| matches!(action, Action::StoreEquivocation(found) if found.validator() == address(liar));
-    assert_eq!(bench.count(evidence), CONFLICTS_MAX);
+        |action: &Action| matches!(action, Action::StoreEquivocation(found) if found.validator() == address(attacker));
+    assert_eq!(harness.count(evidence), CONFLICTS_MAX);
 }
 
 #[test]
-fn whoever_brings_more_than_a_correct_peer_can_is_reported() {
-    let (mut bench, liar) = (Bench::new(), turn(1));
-    let borne = USELESS_PER_VALIDATOR_S as usize * POWERS.len();
-    let is_report = |action: &Action| matches!(action, Action::Report { offence: Offence::Useless, .. });
-    flood(&mut bench, liar, 1 + CONFLICTS_MAX + borne);
-    assert_eq!(bench.count(is_report), 0);
-    flood(&mut bench, liar, 1);
-    assert_eq!(bench.count(is_report), 1, "a repetition that comes too soon is of no use either");
+fn reports_peer_that_exceeds_spam_limit() {
+    let (mut harness, attacker) = (Harness::new(), proposer_index(1));
+    let allowed = SPAM_PER_VALIDATOR_PER_SECOND as usize * POWERS.len();
+    let is_report = |action: &Action| matches!(action, Action::Report { offense: Offense::Spam, .. });
+    flood(&mut harness, attacker, 1 + CONFLICTS_MAX + allowed);
+    assert_eq!(harness.count(is_report), 0);
+    flood(&mut harness, attacker, 1);
+    assert_eq!(harness.count(is_report), 1, "a premature rebroadcast should count as spam");
 }
 
 #[test]
-fn the_same_content_is_passed_on_once_in_a_while() {
-    let (mut bench, other) = (Bench::new(), turn(1));
-    let said = GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, hash(0)));
-    bench.hear_at(1_000, &said);
-    bench.hear_at(1_000 + PASS_MS - 1, &said);
-    assert_eq!((bench.verdicts(Verdict::Accept), bench.verdicts(Verdict::Ignore)), (1, 1));
-    bench.hear_at(1_000 + PASS_MS, &said);
-    assert_eq!(bench.verdicts(Verdict::Accept), 2);
+fn throttles_forwarding_of_identical_content() {
+    let (mut harness, other) = (Harness::new(), proposer_index(1));
+    let message = GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, hash(0)));
+    harness.receive_at(1_000, &message);
+    harness.receive_at(1_000 + FORWARD_INTERVAL_MS - 1, &message);
+    assert_eq!((harness.verdicts(Verdict::Accept), harness.verdicts(Verdict::Ignore)), (1, 1));
+    harness.receive_at(1_000 + FORWARD_INTERVAL_MS, &message);
+    assert_eq!(harness.verdicts(Verdict::Accept), 2);
 }
 
 #[test]
-fn proposals_and_bodies_of_one_turn_are_looked_at_up_to_their_limits() {
-    let mut bench = Bench::new();
+fn limits_proposals_and_bodies_per_round() {
+    let mut harness = Harness::new();
     for number in 0..10_u8 {
         let body = Bytes::from(vec![number]);
         let block = (keccak256(&body), body);
-        bench.show(0, &block);
-        bench.propose(0, block.0, None);
+        harness.send_parts(0, &block);
+        harness.propose(0, block.0, None);
     }
     let validate = |action: &Action| matches!(action, Action::Validate { .. });
-    assert_eq!(bench.count(validate), HEADS_PER_ROUND_MAX);
-    assert_eq!(bench.verdicts(Verdict::Accept), HEADS_PER_ROUND_MAX + PROPOSALS_PER_ROUND_MAX);
-    assert_eq!(bench.logged(|entry| matches!(entry, LogEntry::Proposal(_))), PROPOSALS_PER_ROUND_MAX);
+    assert_eq!(harness.count(validate), HEADERS_PER_ROUND_MAX);
+    assert_eq!(harness.verdicts(Verdict::Accept), HEADERS_PER_ROUND_MAX + PROPOSALS_PER_ROUND_MAX);
+    assert_eq!(harness.logged(|entry| matches!(entry, WalEntry::Proposal(_))), PROPOSALS_PER_ROUND_MAX);
 }
 
 #[test]
-fn bytes_that_are_no_block_are_put_together_once() {
-    let (mut bench, block) = (Bench::new(), block());
+fn reassembles_mismatched_body_only_once() {
+    let (mut harness, block) = (Harness::new(), block());
     let validate = |action: &Action| matches!(action, Action::Validate { .. });
     for _ in 0..3 {
-        bench.show(0, &block);
-        bench.step(Event::Validated { height: HEIGHT, block_hash: block.0, verdict: BlockVerdict::Mismatch });
+        harness.send_parts(0, &block);
+        harness.step(Event::Validated { height: HEIGHT, block_hash: block.0, verdict: BlockVerdict::Mismatch });
     }
-    assert_eq!(bench.count(validate), 1);
+    assert_eq!(harness.count(validate), 1);
 }
 
 #[test]
-fn a_body_that_is_proposed_again_comes_whatever_its_first_proposer_showed() {
-    let (mut bench, block) = (Bench::new(), block());
-    for number in 0..HEADS_PER_ROUND_MAX as u8 {
+fn accepts_reproposed_body_after_first_proposer_exhausted_its_limit() {
+    let (mut harness, block) = (Harness::new(), block());
+    for number in 0..HEADERS_PER_ROUND_MAX as u8 {
         let junk = Bytes::from(vec![number; 3]);
-        bench.show(0, &(keccak256(&junk), junk));
+        harness.send_parts(0, &(keccak256(&junk), junk));
     }
     let validate = |action: &Action| matches!(action, Action::Validate { block_hash, .. } if *block_hash == block.0);
-    bench.show(0, &block);
-    assert_eq!(bench.count(validate), 0);
-    bench.go_to(1);
-    bench.show(1, &block);
-    assert_eq!(bench.count(validate), 1, "under the head of the one who proposes it again");
+    harness.send_parts(0, &block);
+    assert_eq!(harness.count(validate), 0);
+    harness.go_to(1);
+    harness.send_parts(1, &block);
+    assert_eq!(harness.count(validate), 1, "the body should be accepted under the new proposer's header");
 }
 
 #[test]
-fn a_block_proposed_again_is_not_refused_because_its_parts_came_first() {
-    let (mut bench, block) = (Bench::new(), block());
-    bench.go_to(1);
-    bench.show(1, &block);
-    // It pays the one who proposed it first.
-    bench.validated(block.0, NOW_S, Some(account(turn(0))));
-    bench.propose(1, block.0, Some(0));
-    assert_eq!(bench.prevotes(), [], "the polka may be on its way");
-    let own = bench.own;
+fn accepts_reproposed_block_whose_parts_arrive_first() {
+    let (mut harness, block) = (Harness::new(), block());
+    harness.go_to(1);
+    harness.send_parts(1, &block);
+    // The block pays its original proposer.
+    harness.validated(block.0, NOW_S, Some(account(proposer_index(0))));
+    harness.propose(1, block.0, Some(0));
+    assert_eq!(harness.prevotes(), [], "the prevote should wait for the polka");
+    let own = harness.own;
     for index in (0..4).filter(|index| *index != own) {
-        bench.hear(&GossipMessage::Vote(vote(index, VoteKind::Prevote, HEIGHT, 0, block.0)));
+        harness.receive(&GossipMessage::Vote(vote(index, VoteKind::Prevote, HEIGHT, 0, block.0)));
     }
-    assert_eq!(bench.prevotes(), [(1, block.0)]);
+    assert_eq!(harness.prevotes(), [(1, block.0)]);
 }
 
 #[test]
-fn the_turn_of_a_proposer_that_shows_no_block_counts_as_missed() {
-    let (mut bench, block) = (Bench::new(), block());
-    bench.show(0, &block);
-    bench.propose(0, block.0, None);
-    bench.step(Event::Validated { height: HEIGHT, block_hash: block.0, verdict: BlockVerdict::Invalid });
-    bench.go_to(1);
-    let missed = Notice::MissedTurn { height: HEIGHT, round: 0, proposer: address(turn(0)), in_a_row: 1 };
-    assert!(bench.actions.contains(&Action::Notice(missed)), "{:?}", bench.actions);
+fn invalid_block_counts_as_missed_proposal() {
+    let (mut harness, block) = (Harness::new(), block());
+    harness.send_parts(0, &block);
+    harness.propose(0, block.0, None);
+    harness.step(Event::Validated { height: HEIGHT, block_hash: block.0, verdict: BlockVerdict::Invalid });
+    harness.go_to(1);
+    let missed =
+        Notice::MissedProposal { height: HEIGHT, round: 0, proposer: address(proposer_index(0)), consecutive: 1 };
+    assert!(harness.actions.contains(&Action::Notice(missed)), "{:?}", harness.actions);
 }
 
 #[test]
-fn who_proposes_a_block_again_signs_for_its_parts() {
-    let (mut bench, block) = (Bench::new(), block());
-    bench.show(0, &block);
-    bench.propose(0, block.0, None);
-    bench.validated(block.0, NOW_S, None);
-    let own = bench.own;
-    for other in bench.others() {
-        bench.hear(&GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, block.0)));
+fn reproposer_signs_new_parts_header() {
+    let (mut harness, block) = (Harness::new(), block());
+    harness.send_parts(0, &block);
+    harness.propose(0, block.0, None);
+    harness.validated(block.0, NOW_S, None);
+    let own = harness.own;
+    for other in harness.others() {
+        harness.receive(&GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, block.0)));
     }
     for round in 1..=3 {
-        for other in bench.others() {
-            bench.hear(&GossipMessage::Vote(vote(other, VoteKind::Precommit, HEIGHT, round, B256::ZERO)));
+        for other in harness.others() {
+            harness.receive(&GossipMessage::Vote(vote(other, VoteKind::Precommit, HEIGHT, round, B256::ZERO)));
         }
     }
-    assert_eq!((bench.machine.status().round, turn(3)), (3, own));
-    let heads = bench.actions.iter().filter_map(|action| match action {
+    assert_eq!((harness.machine.status().round, proposer_index(3)), (3, own));
+    let heads = harness.actions.iter().filter_map(|action| match action {
         Action::Publish { bytes, .. } => match GossipMessage::decode(bytes).unwrap() {
             GossipMessage::Part(part) => Some(part.head),
             _ => None,
         },
         _ => None,
     });
-    let expected = PartsHead::sign(HEIGHT, 3, block.0, &block.1, &CHAIN, |digest| signer(own).sign(digest));
+    let expected = PartsHeader::sign(HEIGHT, 3, block.0, &block.1, &CHAIN, |digest| signer(own).sign(digest));
     assert_eq!(heads.collect::<Vec<_>>(), [expected]);
 }

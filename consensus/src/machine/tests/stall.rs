@@ -1,37 +1,37 @@
-//! What is told of a height that is not decided.
+//! Tests the notices for a stalled height.
 use super::*;
-use crate::timing::{SILENT_MS, STALL_MS, STALL_REPEAT_MS};
+use crate::timing::{OFFLINE_MS, STALL_MS, STALL_REPEAT_MS};
 
-/// Heard power and missing accounts, each time that it was told.
-fn told(bench: &mut Bench) -> Vec<(u64, Vec<Address>)> {
-    let actions = std::mem::take(&mut bench.actions).into_iter();
-    let told = actions.filter_map(|action| match action {
-        Action::Notice(Notice::Stalled { height: HEIGHT, round: 0, heard_power, power: 4, mut missing, .. }) => {
+/// Returns the online voting power and the missing accounts of each stall notice since the last call.
+fn stall_notices(harness: &mut Harness) -> Vec<(u64, Vec<Address>)> {
+    let actions = std::mem::take(&mut harness.actions).into_iter();
+    let stall_notices = actions.filter_map(|action| match action {
+        Action::Notice(Notice::Stalled { height: HEIGHT, round: 0, online_power, power: 4, mut missing, .. }) => {
             missing.sort();
-            Some((heard_power, missing))
+            Some((online_power, missing))
         }
         _ => None,
     });
-    told.collect()
+    stall_notices.collect()
 }
 
 #[test]
-fn a_height_that_lasts_names_who_is_silent_again_and_again() {
-    let mut bench = Bench::new();
-    let other = bench.others().next().unwrap();
-    let silent = |but: &[u64]| (0..4).filter(|index| !but.contains(index)).map(account).collect::<Vec<_>>();
-    let own = bench.own;
+fn stalled_height_periodically_reports_offline_validators() {
+    let mut harness = Harness::new();
+    let other = harness.others().next().unwrap();
+    let offline = |except: &[u64]| (0..4).filter(|index| !except.contains(index)).map(account).collect::<Vec<_>>();
+    let own = harness.own;
     let prevote = GossipMessage::Vote(vote(other, VoteKind::Prevote, HEIGHT, 0, B256::ZERO));
-    bench.hear(&prevote);
-    // It began at 1,000 ms.
+    harness.receive(&prevote);
+    // The height started at 1,000 ms.
     let due_ms = 1_000 + STALL_MS;
-    bench.hear_at(due_ms - SILENT_MS + 1, &prevote);
-    bench.step_at(due_ms - 1, Event::Alarm);
-    assert_eq!(told(&mut bench), []);
-    bench.step_at(due_ms, Event::Alarm);
-    assert_eq!(told(&mut bench), [(2, silent(&[own, other]))]);
-    bench.step_at(due_ms + STALL_REPEAT_MS - 1, Event::Alarm);
-    assert_eq!(told(&mut bench), []);
-    bench.step_at(due_ms + STALL_REPEAT_MS, Event::Alarm);
-    assert_eq!(told(&mut bench), [(1, silent(&[own]))], "the other has fallen silent, too");
+    harness.receive_at(due_ms - OFFLINE_MS + 1, &prevote);
+    harness.step_at(due_ms - 1, Event::Alarm);
+    assert_eq!(stall_notices(&mut harness), []);
+    harness.step_at(due_ms, Event::Alarm);
+    assert_eq!(stall_notices(&mut harness), [(2, offline(&[own, other]))]);
+    harness.step_at(due_ms + STALL_REPEAT_MS - 1, Event::Alarm);
+    assert_eq!(stall_notices(&mut harness), []);
+    harness.step_at(due_ms + STALL_REPEAT_MS, Event::Alarm);
+    assert_eq!(stall_notices(&mut harness), [(1, offline(&[own]))], "the other validator should now be offline too");
 }

@@ -1,4 +1,4 @@
-// How a row stands in the database: the columns that `../ShipmentRows.sol` declares, one after the other.
+// The layout of a row in the database: the columns that `../ShipmentRows.sol` declares, packed in order.
 import { type Hex, hexToBigInt, hexToNumber, numberToHex, size, slice } from 'viem';
 import { shipment } from 'ponder:schema';
 
@@ -18,7 +18,7 @@ const COLUMNS = [
   ['documents', 32, same],
 ] as const;
 
-/** The columns that the bytes at `offset` of a row hold. */
+/** Decodes the columns contained in `bytes`, which start at `offset` within a row. */
 export function read(bytes: Hex, offset = 0): Partial<Row> {
   const found: Record<string, unknown> = {};
   const end = offset + size(bytes);
@@ -30,9 +30,9 @@ export function read(bytes: Hex, offset = 0): Partial<Row> {
   return found;
 }
 
-/** All columns of a row. */
+/** Decodes all columns of a row. */
 export const readRow = (value: Hex) => read(value) as Row;
 
-/** The column that a contract has set: events have its value as a number. */
+/** Decodes the column of a `FieldWritten` event, which carries the value as a number. */
 export const readField = ({ offset, length, value }: { offset: bigint; length: bigint; value: bigint }) =>
   read(numberToHex(value, { size: Number(length) }), Number(offset));

@@ -1,57 +1,68 @@
-//! What the gateway tells: its answers to other gateways, its transactions to the chain.
-use super::{Purpose, Session, Work};
+//! Broadcasts responses to other gateways and sends transactions to the chain.
+use super::{ServiceState, Session, TransactionPurpose};
 use crate::{
     GatewayError,
     service::{
-        agreement::Settlement, answer::AnswerMessage, funds::Funds, limits::IN_FLIGHT_REQUESTS_MAX,
+        aggregation::Report, funds::FundsMonitor, limits::IN_FLIGHT_REQUESTS_MAX, response::GatewayResponse,
         status::count_report, transactions::Call,
     },
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::U256;
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
-use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{Custody, IThings, digest};
 use std::time::Instant;
 
+/// The fields that identify a transaction in the log.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TransactionLabel {
+    pub(super) kind: &'static str,
+    /// The request ID, or the number of messages or devices in the transaction.
+    pub(super) id: U256,
+}
+
 impl Session {
-    pub(super) async fn speak(&self, answer: &AnswerMessage) -> Result<(), GatewayError> {
-        match self.chain.speak(&answer.encode()).await {
-            Err(GatewayError::Refused { message, .. }) => {
-                tracing::info!(request = %answer.request, reason = message, "the node does not take an answer");
+    pub(super) async fn broadcast(&self, response: &GatewayResponse) -> Result<(), GatewayError> {
+        match self.chain.broadcast(&response.encode()).await {
+            Err(GatewayError::Rpc { message, .. }) => {
+                tracing::info!(request = %response.request, reason = message, "node rejected the gateway response");
                 Ok(())
             }
-            told => told,
+            result => result,
         }
     }
 
-    /// Some places are left to messages of things.
-    fn has_room_for_request(&self) -> bool {
-        let is_of_request = |purpose: &Purpose| matches!(purpose, Purpose::Report | Purpose::Custody);
-        self.transactions.has_room() && self.transactions.count(is_of_request) < IN_FLIGHT_REQUESTS_MAX
+    /// Returns whether a transaction for a request may be sent. Some capacity is reserved for device messages.
+    fn has_request_capacity(&self) -> bool {
+        let is_for_request =
+            |purpose: &TransactionPurpose| matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody);
+        self.transactions.has_capacity() && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
     }
 
     pub(super) async fn report(
         &mut self,
-        work: &mut Work,
+        state: &mut ServiceState,
         id: U256,
-        settlement: Settlement,
+        report: Report,
     ) -> Result<(), GatewayError> {
-        if !self.has_room_for_request() {
-            if let Some(job) = work.jobs.get_mut(&id) {
-                job.report_waits();
+        if !self.has_request_capacity() {
+            if let Some(job) = state.jobs.get_mut(&id) {
+                job.defer_report();
             }
             return Ok(());
         }
-        let Settlement { code, result, proof } = settlement;
+        let Report { code, result, proof } = report;
         let call = IThings::reportCall { requestId: id, code, result, proof };
-        self.transact(work, (call.abi_encode().into(), None), Purpose::Report, ("report", id)).await.map(drop)
+        let label = TransactionLabel { kind: "report", id };
+        self.transact(state, Call::things(call.abi_encode().into(), None), TransactionPurpose::Report, label)
+            .await
+            .map(drop)
     }
 
-    pub(super) async fn take_custody(&mut self, work: &mut Work, id: U256) -> Result<(), GatewayError> {
-        if !self.has_room_for_request() {
-            if let Some(job) = work.jobs.get_mut(&id) {
-                job.custody_waits();
+    pub(super) async fn take_custody(&mut self, state: &mut ServiceState, id: U256) -> Result<(), GatewayError> {
+        if !self.has_request_capacity() {
+            if let Some(job) = state.jobs.get_mut(&id) {
+                job.defer_custody();
             }
             return Ok(());
         }
@@ -59,48 +70,50 @@ impl Session {
             return Ok(());
         };
         let call = IThings::queueCall { requestId: id, signature: signature.as_bytes().to_vec().into() };
-        self.transact(work, (call.abi_encode().into(), None), Purpose::Custody, ("custody", id)).await.map(drop)
+        let label = TransactionLabel { kind: "custody", id };
+        self.transact(state, Call::things(call.abi_encode().into(), None), TransactionPurpose::Custody, label)
+            .await
+            .map(drop)
     }
 
-    /// Sends a transaction, with a gas limit if it is known; `false` if it would not succeed, which another gateway's may be the
-    /// reason of.
+    /// Sends a transaction. Returns `false` if there is no capacity or the node rejects it, for example because another
+    /// gateway was faster.
     pub(super) async fn transact(
         &mut self,
-        work: &mut Work,
-        (input, gas): (Bytes, Option<u64>),
-        purpose: Purpose,
-        (what, id): (&'static str, U256),
+        state: &mut ServiceState,
+        call: Call,
+        purpose: TransactionPurpose,
+        label: TransactionLabel,
     ) -> Result<bool, GatewayError> {
-        if !self.transactions.has_room() {
+        if !self.transactions.has_capacity() {
             return Ok(false);
         }
-        let call = Call { to: THINGS_ADDRESS, input, gas };
         match self.transactions.send(&self.chain, &self.head, call, purpose).await {
             Ok(hash) => {
-                tracing::debug!(what, %id, %hash, "sent");
+                tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
                 count_report("sent");
-                work.funds.suffice(&self.status);
+                state.funds.clear_shortage(&self.status);
                 Ok(true)
             }
-            Err(error) => self.not_sent(work, error, (what, id)).map(|()| false),
+            Err(error) => self.not_sent(state, error, label).map(|()| false),
         }
     }
 
-    /// Notes why a transaction was not sent; gives errors back that say nothing about it.
+    /// Logs and counts a transaction that the node rejected. Any other error is returned.
     pub(super) fn not_sent(
         &self,
-        work: &mut Work,
+        state: &mut ServiceState,
         error: GatewayError,
-        (what, id): (&'static str, U256),
+        TransactionLabel { kind, id }: TransactionLabel,
     ) -> Result<(), GatewayError> {
-        let GatewayError::Refused { message, .. } = error else { return Err(error) };
-        if Funds::are_missing(&message) {
-            tracing::debug!(what, %id, reason = message, "not sent");
+        let GatewayError::Rpc { message, .. } = error else { return Err(error) };
+        if FundsMonitor::is_insufficient(&message) {
+            tracing::debug!(kind, %id, reason = message, "transaction not sent");
             count_report("unfunded");
-            work.funds.lack(&message, &self.status, Instant::now());
+            state.funds.record_shortage(&message, &self.status, Instant::now());
         } else {
-            tracing::info!(what, %id, reason = message, "not sent");
-            count_report("refused");
+            tracing::info!(kind, %id, reason = message, "transaction not sent");
+            count_report("rejected");
         }
         Ok(())
     }

@@ -1,16 +1,17 @@
-//! Signatures of things: which signed messages go to the chain, and which are forged.
+//! Verifies device signatures, so that forged messages do not reach the chain.
 //!
 //! ```text
-//!  signed ──► does the thing's key fit? ──yes, or the node does not tell──► mailbox
-//!    ▲                  └──no──► unproven ──no later block in time──────────►┘
-//!    │                              │ a later block
-//!    └──── the key has changed ─────┴───── it has not ──► forged: acknowledged and dropped
+//!  signed ──► matches the thing's key? ──yes, or key lookup failed──────────► mailbox
+//!    ▲                  └──no──► unverified ──no later block in time─────────►┘
+//!    │                              │ later block
+//!    └──────── key changed ─────────┴───── key unchanged ──► forged: acknowledged and dropped
 //! ```
-use super::{Session, Work};
+use super::{ServiceState, Session};
 use crate::{
-    Receipt,
+    AckHandle,
     service::{
-        limits::{CHECK_TIME, CLOCKS_APART_MAX, KEYS_READ_MAX, UNPROVEN_MAX, UNPROVEN_TIME},
+        limits::{CHECK_TIME, CLOCK_SKEW_MAX, KEYS_READ_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
+        mailbox::message_rank,
         status::count_messages,
     },
 };
@@ -18,89 +19,103 @@ use alloy_primitives::B256;
 use pervade_contracts::IThings;
 use std::{collections::BTreeSet, time::Instant};
 
-const FORGED: &str =
-    "it is not signed with the thing's registered key: it is forged, or the thing signs with another key";
+const FORGED: &str = "the signature does not match the thing's registered key; the message is forged or the device uses another \
+     key";
 
-/// A message with a signature, on its way to the mailbox.
-pub(super) struct Signed {
-    /// The thing whose form brought it.
-    pub(super) heard_of: B256,
+/// A signed message that has not reached the mailbox yet.
+pub(super) struct SignedMessage {
+    /// The thing whose subscription delivered the message.
+    pub(super) source: B256,
     pub(super) message: IThings::Message,
-    pub(super) receipt: Receipt,
-    /// Others may have published it.
-    pub(super) is_doubtful: bool,
-    pub(super) came: Instant,
-    /// The same by the clock, Unix seconds.
-    pub(super) came_at: u64,
+    pub(super) ack_handle: AckHandle,
+    /// Whether another gateway or process may have published the message.
+    pub(super) maybe_duplicate: bool,
+    pub(super) arrived_at: Instant,
+    /// The arrival time in Unix seconds.
+    pub(super) arrived_at_seconds: u64,
 }
 
 impl Session {
-    /// Checks the signatures of messages that have come. What takes too long, or needs more keys than are read at once, waits for the next
-    /// look: whoever writes to a topic can have many looked at, also such that name things that there are not.
-    pub(super) async fn check_signatures(&mut self, work: &mut Work) {
-        let mut unread = BTreeSet::new();
-        for signed in &work.signed {
-            if unread.len() >= KEYS_READ_MAX {
+    /// Verifies the signatures of received messages.
+    ///
+    /// The time and the number of key lookups per iteration are limited, because anyone who can publish to a topic can
+    /// send many messages, including ones for nonexistent things.
+    pub(super) async fn check_signatures(&mut self, state: &mut ServiceState) {
+        let mut missing = BTreeSet::new();
+        for signed in &state.signed {
+            if missing.len() >= KEYS_READ_MAX {
                 break;
             }
             if !self.keys.has(signed.message.thing) {
-                unread.insert(signed.message.thing);
+                missing.insert(signed.message.thing);
             }
         }
-        let untold = self.keys.read(&self.chain, unread).await;
-        let begun = Instant::now();
-        // No block comes: the chain finds out.
-        while let Some(signed) = work.unproven.pop_front() {
-            if begun.saturating_duration_since(signed.came) < UNPROVEN_TIME {
-                work.unproven.push_front(signed);
+        let failed_lookups = self.keys.read(&self.chain, missing).await;
+        let started_at = Instant::now();
+        // If no block arrives in time, leave the verification to the chain.
+        while let Some(signed) = state.unverified.pop_front() {
+            if started_at.saturating_duration_since(signed.arrived_at) < UNVERIFIED_TIMEOUT {
+                state.unverified.push_front(signed);
                 break;
             }
-            put(work, signed);
+            put(state, signed);
         }
-        for signed in std::mem::take(&mut work.signed) {
+        for signed in std::mem::take(&mut state.signed) {
             let thing = signed.message.thing;
-            let is_untold = untold.contains(&thing);
-            if begun.elapsed() >= CHECK_TIME || !(is_untold || self.keys.has(thing)) {
-                work.signed.push_back(signed);
+            let lookup_failed = failed_lookups.contains(&thing);
+            if started_at.elapsed() >= CHECK_TIME || !(lookup_failed || self.keys.has(thing)) {
+                state.signed.push_back(signed);
                 continue;
             }
-            if is_untold || self.keys.fit(&signed.message, self.chain.id) || work.unproven.len() >= UNPROVEN_MAX {
-                put(work, signed);
+            if lookup_failed
+                || self.keys.verify(&signed.message, self.chain.id)
+                || state.unverified.len() >= UNVERIFIED_MAX
+            {
+                put(state, signed);
             } else {
-                work.unproven.push_back(Signed { is_doubtful: true, ..signed });
+                state.unverified.push_back(SignedMessage { maybe_duplicate: true, ..signed });
             }
-            // Checking many signatures takes long: others have their turn.
+            // Signature verification is slow, so yield to other tasks.
             tokio::task::consume_budget().await;
         }
     }
 
-    /// The newest block was looked at. A message that came before it, and that the thing's key still does not fit, is forged. Until there is
-    /// such a block the thing may have a key of which this node has not heard.
-    pub(super) fn judge_unproven(&self, work: &mut Work) {
+    /// Rechecks the unverified messages after a new block.
+    ///
+    /// A message is forged if it arrived before the block and the thing's key has not changed. Until such a block
+    /// exists, the thing may have a new key that this node has not seen.
+    pub(super) fn recheck_unverified(&self, state: &mut ServiceState) {
         let (now, time) = (Instant::now(), self.head.timestamp.to::<u64>());
-        for signed in std::mem::take(&mut work.unproven) {
+        for signed in std::mem::take(&mut state.unverified) {
             if !self.keys.has(signed.message.thing) {
-                work.signed.push_back(signed);
-            } else if signed.came_at.saturating_add(CLOCKS_APART_MAX.as_secs()) < time {
-                self.refuse(work, signed.heard_of, FORGED, signed.receipt, now);
+                state.signed.push_back(signed);
+            } else if signed.arrived_at_seconds.saturating_add(CLOCK_SKEW_MAX.as_secs()) < time {
+                self.reject(state, signed.source, FORGED, signed.ack_handle, now);
             } else {
-                work.unproven.push_back(signed);
+                state.unverified.push_back(signed);
             }
         }
     }
 
-    /// Drops a message that the chain would never take.
-    pub(super) fn refuse(&self, work: &mut Work, thing: B256, reason: &str, receipt: Receipt, now: Instant) {
-        count_messages("refused", 1);
-        work.refusals.count(thing, reason, &self.status, now);
-        receipt.accept();
+    /// Counts, acknowledges and drops a message that the chain would never accept.
+    pub(super) fn reject(
+        &self,
+        state: &mut ServiceState,
+        thing: B256,
+        reason: &str,
+        ack_handle: AckHandle,
+        now: Instant,
+    ) {
+        count_messages("rejected", 1);
+        state.rejections.count(thing, reason, &self.status, now);
+        ack_handle.accept();
     }
 }
 
-/// Holds a message until the chain has it.
-fn put(work: &mut Work, signed: Signed) {
-    let Signed { heard_of, message, receipt, is_doubtful, .. } = signed;
-    count_messages("arrived", 1);
-    let gateways = (work.followers.gateways(heard_of), work.own);
-    work.mailbox.put(message, receipt, gateways, (Instant::now(), is_doubtful));
+/// Moves a signed message into the mailbox.
+fn put(state: &mut ServiceState, signed: SignedMessage) {
+    let SignedMessage { source, message, ack_handle, maybe_duplicate, .. } = signed;
+    count_messages("received", 1);
+    let rank = message_rank((message.thing, message.sequence), state.subscriptions.gateways(source), state.own);
+    state.mailbox.put(message, ack_handle, rank, Instant::now(), maybe_duplicate);
 }

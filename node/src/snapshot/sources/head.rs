@@ -1,5 +1,5 @@
-//! [`HeadBytes`]: the beginning of a peer's snapshot, as a file that is read.
-use super::Sources;
+//! Reads the head of a peer's snapshot through the [`Read`] trait.
+use super::SnapshotPeers;
 use crate::snapshot::message::{SLICE_BYTES, SnapshotRequest};
 use bytes::Bytes;
 use pervade_p2p::PeerId;
@@ -10,38 +10,38 @@ use std::{
 };
 use tokio::runtime::Handle;
 
-/// Whoever takes longer to prove a block is of no use.
+/// The maximum time that a peer may take to send the head.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Asks for the bytes as they are read, which blocks the thread.
-pub(in crate::snapshot) struct HeadBytes {
-    sources: Arc<Sources>,
+/// A reader that requests the bytes on demand and blocks the thread until they arrive.
+pub(in crate::snapshot) struct HeadReader {
+    sources: Arc<SnapshotPeers>,
     peer: PeerId,
     number: u64,
     runtime: Handle,
-    begun: Instant,
-    at: u64,
+    started: Instant,
+    offset: u64,
     slice: Bytes,
     is_last: bool,
 }
 
-impl HeadBytes {
-    /// Those of the snapshot of block `number`.
-    pub(in crate::snapshot) fn new(sources: Arc<Sources>, peer: PeerId, number: u64, runtime: Handle) -> Self {
-        Self { sources, peer, number, runtime, begun: Instant::now(), at: 0, slice: Bytes::new(), is_last: false }
+impl HeadReader {
+    /// Creates a reader for the head of the snapshot of block `number`.
+    pub(in crate::snapshot) fn new(sources: Arc<SnapshotPeers>, peer: PeerId, number: u64, runtime: Handle) -> Self {
+        Self { sources, peer, number, runtime, started: Instant::now(), offset: 0, slice: Bytes::new(), is_last: false }
     }
 }
 
-impl Read for HeadBytes {
+impl Read for HeadReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.slice.is_empty() && !self.is_last {
-            if self.begun.elapsed() > HEAD_TIME_MAX {
+            if self.started.elapsed() > HEAD_TIME_MAX {
                 return Err(io::ErrorKind::TimedOut.into());
             }
-            let request = SnapshotRequest::Head { number: self.number, from: self.at };
-            self.slice = self.runtime.block_on(self.sources.ask(self.peer, request)).map_err(io::Error::other)?;
-            self.at += self.slice.len() as u64;
-            // Whoever gives drop by drop gives no more than one.
+            let request = SnapshotRequest::Head { number: self.number, from: self.offset };
+            self.slice = self.runtime.block_on(self.sources.request(self.peer, request)).map_err(io::Error::other)?;
+            self.offset += self.slice.len() as u64;
+            // A short slice ends the head, so a peer cannot trickle it in tiny responses.
             self.is_last = self.slice.len() < SLICE_BYTES;
         }
         let count = buffer.len().min(self.slice.len());

@@ -1,4 +1,4 @@
-//! Properties, actions and events with their forms (TD 1.1, 5.3.1.3 to 5.3.1.5 and 5.3.4.2).
+//! Validates properties, actions, events and their forms (TD 1.1, 5.3.1.3 to 5.3.1.5 and 5.3.4.2).
 use super::{
     Checked, Members, flag, join, list, members, named, not_empty, object, required_text, schema, security, text,
     text_or_texts, texts, type_declaration,
@@ -42,10 +42,10 @@ pub(super) fn check(thing: &Members) -> Checked {
     Ok(())
 }
 
-/// URI variables: a data schema each.
-pub(super) fn uri_variables(of: &Members, path: &str) -> Checked {
+/// Validates `uriVariables`, each of which is a data schema.
+pub(super) fn uri_variables(parent: &Members, path: &str) -> Checked {
     let path = join(path, "uriVariables");
-    let Some(variables) = members(of, "uriVariables", &path)? else { return Ok(()) };
+    let Some(variables) = members(parent, "uriVariables", &path)? else { return Ok(()) };
     variables.iter().try_for_each(|(name, variable)| schema::check(variable, &named(&path, name)))
 }
 
@@ -67,7 +67,7 @@ pub(super) fn check_forms(
         }
         let stated = text_or_texts(form, "op", &join(&path, "op"), false)?;
         if let Some(unknown) = stated.iter().find(|operation| !operations.contains(operation)) {
-            return Err(format!("{path}.op: {unknown} is none of {}", operations.join(", ")));
+            return Err(format!("{path}.op: {unknown} is not one of {}", operations.join(", ")));
         }
         for name in ["contentType", "contentCoding", "subprotocol"] {
             text(form, name, &join(&path, name))?;

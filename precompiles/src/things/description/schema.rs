@@ -1,4 +1,5 @@
-//! Data schemas (TD 1.1, 5.3.2): the subset of JSON Schema that describes what affordances take and give.
+//! Validates data schemas (TD 1.1, 5.3.2), the subset of JSON Schema that describes the input and output of
+//! affordances.
 use super::{Checked, Members, flag, join, list, members, named, not_empty, object, text, texts, type_declaration};
 use pervade_semantics::json::{self, Value};
 use std::collections::BTreeSet;
@@ -9,7 +10,7 @@ pub(super) fn check(value: &Value, path: &str) -> Checked {
     check_members(object(value, path)?, path)
 }
 
-/// The schema's members that an object has; others may be there too.
+/// Validates the schema members of an object, and ignores its other members.
 pub(super) fn check_members(schema: &Members, path: &str) -> Checked {
     texts(schema, path)?;
     type_declaration(schema, path)?;
@@ -22,11 +23,11 @@ pub(super) fn check_members(schema: &Members, path: &str) -> Checked {
     if let Some(kind) = text(schema, "type", &join(path, "type"))?
         && !TYPES.contains(&kind)
     {
-        return Err(format!("{path}.type is none of {}", TYPES.join(", ")));
+        return Err(format!("{path}.type is not one of {}", TYPES.join(", ")));
     }
     if let Some(values) = list(schema, "enum", &join(path, "enum"))? {
         not_empty(values.len(), &join(path, "enum"))?;
-        // One value has one text.
+        // Equal values have the same serialization.
         let mut seen = BTreeSet::new();
         if !values.iter().all(|value| seen.insert(json::write(value))) {
             return Err(format!("{path}.enum has a value twice"));
@@ -49,7 +50,7 @@ pub(super) fn check_members(schema: &Members, path: &str) -> Checked {
     if let Some(names) = list(schema, "required", &join(path, "required"))?
         && names.iter().any(|name| name.as_text().is_none())
     {
-        return Err(format!("{path}.required holds something that is not a text"));
+        return Err(format!("{path}.required contains a value that is not a string"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Security schemes (TD 1.1, 5.3.3) and the names by which forms refer to them.
+//! Validates security schemes (TD 1.1, 5.3.3) and the references to them.
 use super::{
     Checked, Members, join, list, members, named, not_empty, object, required_text, text, text_or_texts, texts,
     type_declaration,
@@ -23,9 +23,11 @@ fn check_scheme(definitions: &Members, scheme: &Members, path: &str) -> Checked 
     type_declaration(scheme, path)?;
     text(scheme, "proxy", &join(path, "proxy"))?;
     let kind = required_text(scheme, "scheme", path)?;
-    let (places, texts): (&[&str], &[&str]) = match kind {
+    let (locations, texts): (&[&str], &[&str]) = match kind {
         "nosec" => (&[], &[]),
-        "auto" if scheme.contains_key("name") => return Err(format!("{path}.name: the scheme auto has none")),
+        "auto" if scheme.contains_key("name") => {
+            return Err(format!("{path}.name is not allowed with the scheme auto"));
+        }
         "auto" => (&[], &[]),
         "combo" => return check_combination(definitions, scheme, path),
         "basic" => (IN, &["name"]),
@@ -34,14 +36,14 @@ fn check_scheme(definitions: &Members, scheme: &Members, path: &str) -> Checked 
         "bearer" => (IN, &["name", "authorization", "alg", "format"]),
         "psk" => (&[], &["identity"]),
         "oauth2" => (&[], &["authorization", "token", "refresh", "flow"]),
-        // Schemes of other vocabularies carry their prefix.
+        // A scheme from another vocabulary has a prefix.
         other if other.split_once(':').is_some_and(|(prefix, _)| !prefix.is_empty()) => return Ok(()),
         _ => return Err(format!("{path}.scheme is unknown")),
     };
     for name in texts {
         text(scheme, name, &join(path, name))?;
     }
-    one_of(scheme, "in", places, path)?;
+    one_of(scheme, "in", locations, path)?;
     if kind == "digest" {
         one_of(scheme, "qop", &["auth", "auth-int"], path)?;
     }
@@ -56,7 +58,7 @@ fn one_of(scheme: &Members, name: &str, allowed: &[&str], path: &str) -> Checked
         return Ok(());
     }
     match text(scheme, name, &join(path, name))? {
-        Some(value) if !allowed.contains(&value) => Err(format!("{path}.{name} is none of {}", allowed.join(", "))),
+        Some(value) if !allowed.contains(&value) => Err(format!("{path}.{name} is not one of {}", allowed.join(", "))),
         _ => Ok(()),
     }
 }
@@ -71,7 +73,7 @@ fn check_combination(definitions: &Members, scheme: &Members, path: &str) -> Che
     let path = join(path, member);
     let names = list(scheme, member, &path)?.unwrap_or_default();
     if names.len() < 2 {
-        return Err(format!("{path} combines fewer than two"));
+        return Err(format!("{path} combines fewer than two schemes"));
     }
     for name in names {
         let known = name.as_text().is_some_and(|name| definitions.contains_key(name));
@@ -82,11 +84,11 @@ fn check_combination(definitions: &Members, scheme: &Members, path: &str) -> Che
     Ok(())
 }
 
-/// `security` of a thing or form: names of schemes that the thing defines.
-pub(super) fn check_names(thing: &Members, of: &Members, path: &str) -> Checked {
+/// Validates that the `security` member of a thing or form names only schemes that the thing defines.
+pub(super) fn check_names(thing: &Members, parent: &Members, path: &str) -> Checked {
     let path = join(path, "security");
     let defined = members(thing, "securityDefinitions", "securityDefinitions")?;
-    for name in text_or_texts(of, "security", &path, false)? {
+    for name in text_or_texts(parent, "security", &path, false)? {
         if !defined.is_some_and(|defined| defined.contains_key(name)) {
             return Err(format!("{path} names {name}, which is not defined"));
         }

@@ -1,4 +1,4 @@
-//! What a Thing Description must and must not be.
+//! Tests of Thing Description validation.
 use super::*;
 
 const ID: &str = "urn:example:lamp";
@@ -11,12 +11,12 @@ fn lamp(more: &str) -> String {
     )
 }
 
-fn refused(document: &str) -> String {
+fn error_for(document: &str) -> String {
     check(ID, document.as_bytes()).unwrap_err()
 }
 
 #[test]
-fn a_full_description_is_accepted() {
+fn accepts_a_full_description() {
     let more = r#", "@type": ["Thing", "iot:Lamp"], "titles": {"de": "Lampe"}, "support": "mailto:a@example.com",
         "created": "2018-11-13T20:20:39Z", "modified": "2018-11-13T20:20:39.5+02:00", "base": "coap://lamp.example/",
         "version": {"instance": "1.0"}, "profile": ["https://p.example"], "schemaDefinitions": {"e": {"type": "object"}},
@@ -35,7 +35,7 @@ fn a_full_description_is_accepted() {
 }
 
 #[test]
-fn each_breach_is_named_with_its_path() {
+fn errors_name_the_path_of_the_invalid_member() {
     for (more, reason) in [
         (r#", "version": {"model": "1"}"#, "version.instance is missing"),
         (r#", "created": "yesterday""#, "created is not a date and time"),
@@ -51,8 +51,8 @@ fn each_breach_is_named_with_its_path() {
         (r#", "profile": []"#, "profile"),
         (r#", "titles": {"de": 1}"#, "titles"),
         (r#", "properties": {"p": {}}"#, "properties.p.forms is missing"),
-        (r#", "properties": {"p": {"forms": [{"href": 1}]}}"#, "properties.p.forms[0].href is not a text"),
-        (r#", "properties": {"p": {"type": "float", "forms": [{"href": "x"}]}}"#, "properties.p.type is none of"),
+        (r#", "properties": {"p": {"forms": [{"href": 1}]}}"#, "properties.p.forms[0].href is not a string"),
+        (r#", "properties": {"p": {"type": "float", "forms": [{"href": "x"}]}}"#, "properties.p.type is not one of"),
         (r#", "properties": {"p": {"enum": [], "forms": [{"href": "x"}]}}"#, "properties.p.enum is empty"),
         (r#", "properties": {"p": {"enum": [1, 1], "forms": [{"href": "x"}]}}"#, "a value twice"),
         (r#", "properties": {"p": {"enum": [{"a": 10}, 2, {"a": 1e1}], "forms": [{"href": "x"}]}}"#, "a value twice"),
@@ -65,22 +65,22 @@ fn each_breach_is_named_with_its_path() {
         (r#", "properties": {"p": {"readOnly": "yes", "forms": [{"href": "x"}]}}"#, "readOnly"),
         (r#", "properties": {"p": {"forms": [{"href": "x", "op": []}]}}"#, "properties.p.forms[0].op is empty"),
         (r#", "properties": {"p": {"forms": [{"href": "x", "security": "z"}]}}"#, "names z, which is not defined"),
-        (r#", "actions": {"a": {"forms": [{"href": "x", "op": "invokeAction"}]}}"#, "invokeAction is none of"),
+        (r#", "actions": {"a": {"forms": [{"href": "x", "op": "invokeAction"}]}}"#, "invokeAction is not one of"),
         (r#", "actions": {"a": "b"}"#, "actions.a is not an object"),
         (r#", "actions": {"a": {"input": {"type": "odd"}, "forms": [{"href": "x"}]}}"#, "actions.a.input.type"),
-        (r#", "events": {"e": {"forms": [{"href": "x", "op": "readproperty"}]}}"#, "readproperty is none of"),
+        (r#", "events": {"e": {"forms": [{"href": "x", "op": "readproperty"}]}}"#, "readproperty is not one of"),
         (r#", "title": "again""#, "not JSON"),
         (r#", "id2": 1"#, ""),
     ] {
         match reason {
             "" => check(ID, lamp(more).as_bytes()).unwrap(),
-            reason => assert!(refused(&lamp(more)).contains(reason), "{more}: {}", refused(&lamp(more))),
+            reason => assert!(error_for(&lamp(more)).contains(reason), "{more}: {}", error_for(&lamp(more))),
         }
     }
 }
 
 #[test]
-fn an_enum_has_each_of_thousands_of_values_once() {
+fn detects_a_duplicate_among_thousands_of_enum_values() {
     let values: Vec<_> =
         (0..3_000).map(|n| n.to_string()).chain([r#""1""#.into(), "[1]".into(), "true".into()]).collect();
     let property = |more: &str| {
@@ -88,18 +88,18 @@ fn an_enum_has_each_of_thousands_of_values_once() {
         lamp(&format!(r#", "properties": {{"p": {{"enum": [{values}{more}], "forms": [{{"href": "x"}}]}}}}"#))
     };
     assert!(check(ID, property("").as_bytes()).is_ok());
-    assert!(refused(&property(",2999.0")).contains("a value twice"));
+    assert!(error_for(&property(",2999.0")).contains("a value twice"));
 }
 
 #[test]
-fn what_every_description_has_is_required() {
+fn mandatory_members_are_required() {
     for (from, to, reason) in [
         (r#""title": "Lamp","#, "", "title is missing"),
         (r#""security": ["b"]"#, r#""security": []"#, "security is empty"),
         (r#", "security": ["b"]"#, "", "security is missing"),
         (r#""security": ["b"]"#, r#""security": "z""#, "security names z"),
         (r#""scheme": "nosec""#, r#""scheme": "mostSecure""#, "securityDefinitions.n.scheme is unknown"),
-        (r#""in": "header""#, r#""in": "trunk""#, "securityDefinitions.b.in is none of"),
+        (r#""in": "header""#, r#""in": "trunk""#, "securityDefinitions.b.in is not one of"),
         (r#"["b", "n"]"#, r#"["b"]"#, "combines fewer than two"),
         (r#"["b", "n"]"#, r#"["b", "q"]"#, "not defined"),
         ("2022/wot/td/v1.1", "2030/wot/td/v9", "@context"),
@@ -108,16 +108,16 @@ fn what_every_description_has_is_required() {
     ] {
         let document = lamp("").replace(from, to);
         assert_ne!(document, lamp(""), "{from}");
-        assert!(refused(&document).contains(reason), "{from}: {}", refused(&document));
+        assert!(error_for(&document).contains(reason), "{from}: {}", error_for(&document));
     }
 }
 
 #[test]
-fn every_prefix_of_a_description_is_refused_and_nothing_panics() {
+fn rejects_truncated_and_deeply_nested_documents() {
     let document = lamp("");
     for end in 0..document.len() {
         assert!(check(ID, &document.as_bytes()[..end]).is_err());
     }
     let deep = format!("{}{}", "[".repeat(5_000), "]".repeat(5_000));
-    assert!(refused(&deep).contains("not JSON"));
+    assert!(error_for(&deep).contains("not JSON"));
 }

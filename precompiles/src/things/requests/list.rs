@@ -1,13 +1,15 @@
-//! Open requests of a thing, in the order in which they came: a doubly linked list through the requests, so that one in
-//! the middle leaves without a scan.
+//! The open requests of each thing, in order of creation.
 //!
-//! `thing + 7`: bits 0-63 how many, 64-159 the first, 160-255 the last. `thing + 9`: mapping(address => how many are its).
+//! They form a doubly linked list, so that any request can be removed without a scan. `thing + 7` holds the count (bits
+//! 0-63), the first request (64-159) and the last request (160-255). `thing + 9` maps each requester to its number of
+//! open requests.
 use super::Request;
 use crate::{
     Frame,
+    error::limit_exceeded,
     slots::{Field, offset},
     things::{
-        IThings, OPEN_REQUESTS_OF, REQUEST_COUNT, Result, THINGS, custom,
+        IThings, OPEN_REQUESTS_OF, REQUEST_COUNT, Result, THINGS,
         entry::{OPEN_REQUESTS, REQUESTERS},
         shares,
     },
@@ -16,9 +18,10 @@ use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::{
     PAGE_ENTRIES_MAX, REQUEST_SECONDS_MAX, REQUESTER_REQUESTS_MAX, THING_REQUESTS_MAX, THINGS_ADDRESS,
 };
+use pervade_contracts::IPrecompile::Limit;
 
-/// Requests that one question about a gateway looks at: some milliseconds.
-const LOOKED_AT_MAX: usize = 4_096;
+/// The maximum number of requests that one query for a gateway scans. It limits the query to a few milliseconds.
+const SCANNED_REQUESTS_MAX: usize = 4_096;
 
 const COUNT: Field = Field::new(0, 64);
 const FIRST: Field = Field::new(64, 96);
@@ -30,31 +33,29 @@ fn list_slot(frame: &mut Frame<'_>, thing: B256) -> Result<U256> {
     Ok(offset(frame.mapping(THINGS, thing)?, OPEN_REQUESTS))
 }
 
-/// How many of a thing's open requests are an account's.
+/// Returns the slot that counts a requester's open requests to a thing.
 fn share_slot(frame: &mut Frame<'_>, thing: B256, requester: Address) -> Result<U256> {
     let slot = frame.mapping(THINGS, thing)?;
     frame.mapping_of_account(offset(slot, REQUESTERS), requester)
 }
 
-/// Adds a request at the end.
+/// Appends a request to its thing's list.
 pub(super) fn open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
-    let exceeded =
-        |what: &str, limit: u64| custom(&IThings::LimitExceeded { what: what.to_owned(), limit: U256::from(limit) });
-    let of_requester = frame.mapping_of_account(OPEN_REQUESTS_OF, request.requester())?;
-    let open = frame.load(THINGS_ADDRESS, of_requester)?;
+    let requester_slot = frame.mapping_of_account(OPEN_REQUESTS_OF, request.requester())?;
+    let open = frame.load(THINGS_ADDRESS, requester_slot)?;
     if open >= U256::from(REQUESTER_REQUESTS_MAX) {
-        return Err(exceeded("open requests of the requester", REQUESTER_REQUESTS_MAX));
+        return Err(limit_exceeded(Limit::RequesterRequests, REQUESTER_REQUESTS_MAX));
     }
-    frame.store(THINGS_ADDRESS, of_requester, open.saturating_add(U256::ONE))?;
+    frame.store(THINGS_ADDRESS, requester_slot, open.saturating_add(U256::ONE))?;
     let thing = request.thing(frame)?;
     let slot = list_slot(frame, thing)?;
     let list = frame.load(THINGS_ADDRESS, slot)?;
     let count = COUNT.get_u64(list);
-    // Content has no thing: its list is bounded by what each requester may have open.
+    // Content requests without a thing are bounded only by the limit per requester.
     if !thing.is_zero() {
         let own_slot = share_slot(frame, thing, request.requester())?;
         let own: u64 = frame.load(THINGS_ADDRESS, own_slot)?.saturating_to();
-        shares::check(own, count, THING_REQUESTS_MAX, "open requests of the thing")?;
+        shares::check(own, count, THING_REQUESTS_MAX, Limit::ThingRequests)?;
         frame.store(THINGS_ADDRESS, own_slot, U256::from(own.saturating_add(1)))?;
     }
     let last = LAST.get(list);
@@ -70,11 +71,11 @@ pub(super) fn open(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     frame.store(THINGS_ADDRESS, slot, list)
 }
 
-/// Takes an open request out.
+/// Removes an open request from its thing's list.
 pub(super) fn close(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
-    let of_requester = frame.mapping_of_account(OPEN_REQUESTS_OF, request.requester())?;
-    let open = frame.load(THINGS_ADDRESS, of_requester)?;
-    frame.store(THINGS_ADDRESS, of_requester, open.saturating_sub(U256::ONE))?;
+    let requester_slot = frame.mapping_of_account(OPEN_REQUESTS_OF, request.requester())?;
+    let open = frame.load(THINGS_ADDRESS, requester_slot)?;
+    frame.store(THINGS_ADDRESS, requester_slot, open.saturating_sub(U256::ONE))?;
     let thing = request.thing(frame)?;
     if !thing.is_zero() {
         let own_slot = share_slot(frame, thing, request.requester())?;
@@ -104,17 +105,22 @@ pub(super) fn close(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     frame.store(THINGS_ADDRESS, slot, COUNT.set_u64(list, count))
 }
 
-/// Open requests that name a gateway, the newest first: at most `entries` with ids below `before` (zero: all), and the id to
-/// go on below; zero at the end. What was made longer ago than a request lives, at `now`, cannot be open.
+/// Returns up to `entries` open requests of a gateway with IDs below `before` (zero for no bound), newest first, and
+/// the next `before`.
+///
+/// The scan stops at the first request that is older than the maximum lifetime at `now`, because no earlier one can be
+/// open.
 pub(in crate::things) fn of_gateway(
     frame: &mut Frame<'_>,
     gateway: Address,
-    (before, entries, now): (U256, usize, u64),
+    before: U256,
+    entries: usize,
+    now: u64,
 ) -> Result<(Vec<U256>, U256)> {
     let count = frame.load(THINGS_ADDRESS, REQUEST_COUNT)?;
     let mut id = if before.is_zero() { count } else { before.saturating_sub(U256::ONE).min(count) };
-    let (mut ids, mut looked_at) = (Vec::new(), 0usize);
-    while !id.is_zero() && ids.len() < entries && looked_at < LOOKED_AT_MAX {
+    let (mut ids, mut scanned) = (Vec::new(), 0usize);
+    while !id.is_zero() && ids.len() < entries && scanned < SCANNED_REQUESTS_MAX {
         let request = Request::load(frame, id)?;
         if request.created(frame)?.saturating_add(REQUEST_SECONDS_MAX) < now {
             return Ok((ids, U256::ZERO));
@@ -123,13 +129,14 @@ pub(in crate::things) fn of_gateway(
             ids.push(id);
         }
         id = id.saturating_sub(U256::ONE);
-        looked_at = looked_at.saturating_add(1);
+        scanned = scanned.saturating_add(1);
     }
     let next = if id.is_zero() { id } else { id.saturating_add(U256::ONE) };
     Ok((ids, next))
 }
 
-/// A page of open requests. A cursor whose request has been closed meanwhile begins anew.
+/// Returns a page of a thing's open requests. If the cursor's request has been closed, the listing restarts from the
+/// first one.
 pub(in crate::things) fn pending(frame: &mut Frame<'_>, call: IThings::pendingCall) -> Result<IThings::pendingReturn> {
     let entries = call.limit.saturating_to::<usize>().min(PAGE_ENTRIES_MAX);
     let slot = list_slot(frame, call.thing)?;

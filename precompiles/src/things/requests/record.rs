@@ -1,30 +1,30 @@
-//! [`Request`]: the stored request.
+//! [`Request`]: the storage layout of a request.
 //!
 //! ```text
 //! Request at keccak256(id . 14):
-//!   +0   bits 0-159 requester, 160 status (8), 168 operation (8), 176 agreement (8), 184 minGateways (8),
-//!        192 maxAttempts (8), 200 callback that is due (8), 208-223 code, 224 what it observes speaks for the thing,
+//!   +0   bits 0-159 requester, 160 status (8), 168 operation (8), 176 aggregation (8), 184 minGateways (8),
+//!        192 maxAttempts (8), 200 pending callback (8), 208-223 failure code, 224 updates the thing's latest values,
 //!        232 kind of source (8; source.rs)
 //!   +1   thing, +2 mapping
-//!   +3   bits 0-63 deadline, 64-127 created, 128-159 maxResultBytes, 160-191 callbackGas, 192-223 bytes of the input,
-//!        224-255 bytes of the result
+//!   +3   bits 0-63 deadline, 64-127 created, 128-159 maxResultBytes, 160-191 callbackGas, 192-223 input length,
+//!        224-255 result length
 //!   +4   bits 0-31 onResult, 32-63 onFailure, 64-191 maxFeePerGas
-//!   +5   string affordance, +6 input, +7 result: inline or by hash; +8 keccak256 of the result
-//!   +9   bits 0-127 wei set aside, 128-255 of that the fetch fee
-//!   +10  address[] gateways that it began with
-//!   +11  bits 0-63 generation of the thing, 64-127 parked until (unix seconds)
+//!   +5   string affordance, +6 input, +7 result (both inline or as a blob); +8 keccak256 of the result
+//!   +9   bits 0-127 reserved wei, 128-255 the part of it that is the fetch fee
+//!   +10  address[] gateways at the time of creation
+//!   +11  bits 0-63 generation of the thing, 64-127 parked until (Unix seconds)
 //!   +12  bits 0-127 previous open request of the thing, 128-255 next one
-//!   +13, +14 the source, unless it is the thing alone (source.rs)
+//!   +13, +14 the provider or content range, if any (source.rs)
 //! ```
 use super::{
     callback_price,
-    source::{ContentRange, LENGTH, OFFSET, Source},
+    source::{ContentRange, LENGTH, OFFSET, RequestSource},
 };
 use crate::{
     Frame,
     slots::{Field, offset, word},
     things::{
-        IThings::{self, Agreement, Operation, Status},
+        IThings::{self, Aggregation, Operation, Status},
         REQUESTS, Result, custom,
         entry::{read_accounts, write_accounts},
     },
@@ -35,12 +35,12 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 const REQUESTER: Field = Field::new(0, 160);
 const STATUS: Field = Field::new(160, 8);
 const OPERATION: Field = Field::new(168, 8);
-const AGREEMENT: Field = Field::new(176, 8);
+const AGGREGATION: Field = Field::new(176, 8);
 const MIN_GATEWAYS: Field = Field::new(184, 8);
 const MAX_ATTEMPTS: Field = Field::new(192, 8);
 const CALLBACK: Field = Field::new(200, 8);
 const CODE: Field = Field::new(208, 16);
-const SPEAKS: Field = Field::new(224, 8);
+const UPDATES_LATEST: Field = Field::new(224, 8);
 const SOURCE: Field = Field::new(232, 8);
 const DEADLINE: Field = Field::new(0, 64);
 const CREATED: Field = Field::new(64, 64);
@@ -56,7 +56,7 @@ const FETCH_FEE: Field = Field::new(128, 128);
 const GENERATION: Field = Field::new(0, 64);
 const PARKED_UNTIL: Field = Field::new(64, 64);
 
-/// Which function of the requester is to be called.
+/// The callback that is scheduled for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Callback {
     None = 0,
@@ -64,17 +64,17 @@ pub(super) enum Callback {
     Failure = 2,
 }
 
-/// What a new request is beside what the requester says.
-pub(super) struct Origin<'a> {
+/// The fields of a new request that the precompile determines.
+pub(super) struct RequestContext<'a> {
     pub(super) requester: Address,
-    /// Of the thing.
+    /// The thing's generation.
     pub(super) generation: u64,
     pub(super) gateways: &'a [Address],
-    /// Set aside: all of it, and of that the fetch fee, wei.
+    /// The total reserved wei, and the part of it that is the fetch fee.
     pub(super) wei: (U256, U256),
-    /// Its mapping is one that the thing speaks by.
-    pub(super) speaks: bool,
-    pub(super) source: &'a Source,
+    /// Whether the result updates the thing's latest values. This requires a mapping that the affordance allows.
+    pub(super) updates_latest: bool,
+    pub(super) source: &'a RequestSource,
 }
 
 /// A stored request.
@@ -96,52 +96,57 @@ impl Request {
         Self::find(frame, id)?.ok_or_else(|| custom(&IThings::UnknownRequest { requestId: id }))
     }
 
-    pub(super) fn create(frame: &mut Frame<'_>, id: U256, of: &IThings::Request, origin: &Origin<'_>) -> Result<Self> {
+    pub(super) fn create(
+        frame: &mut Frame<'_>,
+        id: U256,
+        arguments: &IThings::Request,
+        origin: &RequestContext<'_>,
+    ) -> Result<Self> {
         let slot = frame.mapping_of(REQUESTS, id)?;
         let head = REQUESTER.set_address(U256::ZERO, origin.requester);
-        let head = SPEAKS.set_u64(head, origin.speaks.into());
+        let head = UPDATES_LATEST.set_u64(head, origin.updates_latest.into());
         let head = SOURCE.set_u64(head, origin.source.kind());
         let head = STATUS.set_u64(head, u64::from(Status::Pending as u8));
-        let head = OPERATION.set_u64(head, u64::from(of.operation as u8));
-        let head = AGREEMENT.set_u64(head, u64::from(of.agreement as u8));
-        let head = MIN_GATEWAYS.set_u64(head, of.minGateways.into());
-        let head = MAX_ATTEMPTS.set_u64(head, of.maxAttempts.into());
+        let head = OPERATION.set_u64(head, u64::from(arguments.operation as u8));
+        let head = AGGREGATION.set_u64(head, u64::from(arguments.aggregation as u8));
+        let head = MIN_GATEWAYS.set_u64(head, arguments.minGateways.into());
+        let head = MAX_ATTEMPTS.set_u64(head, arguments.maxAttempts.into());
         frame.store(THINGS_ADDRESS, slot, head)?;
-        let times = DEADLINE.set_u64(U256::ZERO, of.deadline);
+        let times = DEADLINE.set_u64(U256::ZERO, arguments.deadline);
         let times = CREATED.set_u64(times, frame.call().block_timestamp);
-        let times = MAX_RESULT.set_u64(times, of.maxResultBytes.into());
-        let times = CALLBACK_GAS.set_u64(times, of.callbackGas.into());
-        let times = INPUT_BYTES.set_u64(times, u64::try_from(of.input.len()).unwrap_or(u64::MAX));
-        let calls = ON_RESULT.set(U256::ZERO, U256::from_be_slice(of.onResult.as_slice()));
-        let calls = ON_FAILURE.set(calls, U256::from_be_slice(of.onFailure.as_slice()));
-        let calls = MAX_FEE.set(calls, U256::from(of.maxFeePerGas));
-        for (place, value) in (1u64..).zip([word(of.thing), word(of.mappingId), times, calls]) {
-            frame.store(THINGS_ADDRESS, offset(slot, place), value)?;
+        let times = MAX_RESULT.set_u64(times, arguments.maxResultBytes.into());
+        let times = CALLBACK_GAS.set_u64(times, arguments.callbackGas.into());
+        let times = INPUT_BYTES.set_u64(times, u64::try_from(arguments.input.len()).unwrap_or(u64::MAX));
+        let calls = ON_RESULT.set(U256::ZERO, U256::from_be_slice(arguments.onResult.as_slice()));
+        let calls = ON_FAILURE.set(calls, U256::from_be_slice(arguments.onFailure.as_slice()));
+        let calls = MAX_FEE.set(calls, U256::from(arguments.maxFeePerGas));
+        for (index, value) in (1u64..).zip([word(arguments.thing), word(arguments.mappingId), times, calls]) {
+            frame.store(THINGS_ADDRESS, offset(slot, index), value)?;
         }
-        frame.store_bytes(THINGS_ADDRESS, offset(slot, 5), of.affordance.as_bytes())?;
-        if !of.input.is_empty() {
-            frame.store_value(THINGS_ADDRESS, offset(slot, 6), &of.input)?;
+        frame.store_bytes(THINGS_ADDRESS, offset(slot, 5), arguments.affordance.as_bytes())?;
+        if !arguments.input.is_empty() {
+            frame.store_value(THINGS_ADDRESS, offset(slot, 6), &arguments.input)?;
         }
         let (reserved, fetch_fee) = origin.wei;
         let wei = FETCH_FEE.set(RESERVED.set(U256::ZERO, reserved), fetch_fee);
         frame.store(THINGS_ADDRESS, offset(slot, 9), wei)?;
         write_accounts(frame, offset(slot, 10), origin.gateways)?;
         frame.store(THINGS_ADDRESS, offset(slot, 11), GENERATION.set_u64(U256::ZERO, origin.generation))?;
-        if *origin.source != Source::Thing {
+        if *origin.source != RequestSource::Thing {
             frame.store(THINGS_ADDRESS, offset(slot, 13), origin.source.word())?;
         }
-        if let Source::Content(range) = origin.source {
+        if let RequestSource::Content(range) = origin.source {
             frame.store_bytes(THINGS_ADDRESS, offset(slot, 14), &range.cid)?;
         }
         Ok(Self { id, slot, head })
     }
 
-    fn field(&self, frame: &mut Frame<'_>, place: u64) -> Result<U256> {
-        frame.load(THINGS_ADDRESS, offset(self.slot, place))
+    fn field(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
+        frame.load(THINGS_ADDRESS, offset(self.slot, index))
     }
 
-    fn set_field(&self, frame: &mut Frame<'_>, place: u64, value: U256) -> Result<()> {
-        frame.store(THINGS_ADDRESS, offset(self.slot, place), value)
+    fn set_field(&self, frame: &mut Frame<'_>, index: u64, value: U256) -> Result<()> {
+        frame.store(THINGS_ADDRESS, offset(self.slot, index), value)
     }
 
     fn set_head(&mut self, frame: &mut Frame<'_>, head: U256) -> Result<()> {
@@ -157,7 +162,7 @@ impl Request {
         Status::try_from(STATUS.get(self.head).byte(0)).unwrap_or(Status::None)
     }
 
-    /// Waits for an answer.
+    /// Returns whether the request is waiting for a response.
     pub(super) fn is_open(&self) -> bool {
         matches!(self.status(), Status::Pending | Status::Queued)
     }
@@ -171,8 +176,8 @@ impl Request {
         Operation::try_from(OPERATION.get(self.head).byte(0)).unwrap_or(Operation::__Invalid)
     }
 
-    pub(super) fn agreement(&self) -> Agreement {
-        Agreement::try_from(AGREEMENT.get(self.head).byte(0)).unwrap_or(Agreement::__Invalid)
+    pub(super) fn aggregation(&self) -> Aggregation {
+        Aggregation::try_from(AGGREGATION.get(self.head).byte(0)).unwrap_or(Aggregation::__Invalid)
     }
 
     pub(super) fn callback(&self) -> Callback {
@@ -196,22 +201,22 @@ impl Request {
         Ok(self.field(frame, 2)?.into())
     }
 
-    /// Whether what it observes is the thing's word.
-    pub(super) fn speaks_for_thing(&self) -> bool {
-        !SPEAKS.get(self.head).is_zero()
+    /// Returns whether the result updates the thing's latest values.
+    pub(super) fn updates_latest(&self) -> bool {
+        !UPDATES_LATEST.get(self.head).is_zero()
     }
 
-    pub(in crate::things) fn source(&self, frame: &mut Frame<'_>) -> Result<Source> {
+    pub(in crate::things) fn source(&self, frame: &mut Frame<'_>) -> Result<RequestSource> {
         let kind = SOURCE.get_u64(self.head);
         if kind == 0 {
-            return Ok(Source::Thing);
+            return Ok(RequestSource::Thing);
         }
         let word = self.field(frame, 13)?;
         if kind == 1 {
-            return Ok(Source::Provider(word.into()));
+            return Ok(RequestSource::Provider(word.into()));
         }
         let cid = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, 14))?.into();
-        Ok(Source::Content(ContentRange {
+        Ok(RequestSource::Content(ContentRange {
             cid,
             offset: OFFSET.get_u64(word),
             length: LENGTH.get(word).saturating_to(),
@@ -251,7 +256,7 @@ impl Request {
         Ok(MAX_FEE.get(self.field(frame, 4)?))
     }
 
-    /// The most that its callback can cost, wei.
+    /// Returns the maximum cost of the callback in wei.
     pub(super) fn callback_price(&self, frame: &mut Frame<'_>) -> Result<U256> {
         Ok(callback_price(self.callback_gas(frame)?, self.max_fee(frame)?))
     }
@@ -283,7 +288,7 @@ impl Request {
         self.set_field(frame, 9, RESERVED.set(word, wei))
     }
 
-    /// Failure code (0: none) and hash of the result.
+    /// Returns the failure code (0 for none) and the hash of the result.
     pub(super) fn outcome(&self, frame: &mut Frame<'_>) -> Result<(u16, B256)> {
         let code = u16::try_from(CODE.get_u64(self.head)).unwrap_or(u16::MAX);
         Ok((code, self.field(frame, 8)?.into()))
@@ -308,7 +313,7 @@ impl Request {
         frame.load_value(THINGS_ADDRESS, offset(self.slot, 7), length)
     }
 
-    /// Lets the result go; its hash stays.
+    /// Deletes the result but keeps its hash.
     pub(super) fn drop_result(&self, frame: &mut Frame<'_>) -> Result<()> {
         let times = self.field(frame, 3)?;
         self.set_field(frame, 3, RESULT_BYTES.set_u64(times, 0))?;
@@ -324,7 +329,7 @@ impl Request {
         self.set_field(frame, 11, PARKED_UNTIL.set_u64(word, time))
     }
 
-    /// Its neighbours among the thing's open requests.
+    /// Returns the packed IDs of the previous and next open request of the thing.
     pub(super) fn links(&self, frame: &mut Frame<'_>) -> Result<U256> {
         self.field(frame, 12)
     }
@@ -333,7 +338,7 @@ impl Request {
         self.set_field(frame, 12, links)
     }
 
-    /// As it was given to `request`.
+    /// Returns the arguments that the request was created with.
     pub(super) fn to_abi(self, frame: &mut Frame<'_>) -> Result<IThings::Request> {
         let times = self.field(frame, 3)?;
         let affordance = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, 5))?;
@@ -344,7 +349,7 @@ impl Request {
             affordance: String::from_utf8(affordance).unwrap_or_default(),
             input: frame.load_value(THINGS_ADDRESS, offset(self.slot, 6), input_bytes)?,
             mappingId: self.field(frame, 2)?.into(),
-            agreement: self.agreement(),
+            aggregation: self.aggregation(),
             minGateways: MIN_GATEWAYS.get(self.head).byte(0),
             deadline: DEADLINE.get_u64(times),
             maxAttempts: MAX_ATTEMPTS.get(self.head).byte(0),

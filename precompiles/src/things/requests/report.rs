@@ -1,21 +1,23 @@
-//! Settling a request: the proof decides, whoever brings it.
+//! Settles a request. Any account can submit the report, because only the proof matters.
 use super::{
-    CODE_MAX, NO_AGREEMENT, Request, agreement,
-    answer::{self, Answer},
-    change, list,
+    CODE_MAX, NO_QUORUM, Request, aggregation, list,
     record::Callback,
-    release, wrong_status,
+    release,
+    response::{self, RequestOutcome},
+    transition, wrong_status,
 };
 use crate::{
-    Frame, PrecompileError,
+    Frame,
+    error::check_limit,
     things::{
-        IThings::{self, Agreement, Status},
+        IThings::{self, Aggregation, ReportFault, Status},
         Result, balances, custom,
-        queue::{self, Item},
+        queue::{self, ScheduledCall},
     },
 };
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::{CONTENT_PROOF_BYTES_MAX, REQUEST_RESULT_BYTES_MAX};
+use pervade_contracts::IPrecompile::Limit;
 
 pub(in crate::things) fn report(frame: &mut Frame<'_>, call: IThings::reportCall) -> Result<IThings::reportReturn> {
     let mut request = Request::load(frame, call.requestId)?;
@@ -25,36 +27,36 @@ pub(in crate::things) fn report(frame: &mut Frame<'_>, call: IThings::reportCall
     if frame.call().block_timestamp > request.deadline(frame)? {
         return Err(wrong_status(Status::Expired));
     }
-    // Content proves itself; that nobody has it takes somebody's word.
+    // Content is verified against its identifier. Only a failure to find it needs signatures.
     let proves_itself = call.code == 0 && request.is_content(frame)?;
     check_outcome(frame, &request, &call, proves_itself)?;
-    let proof = agreement::Proof::decode(frame, &call.proof)?;
+    let proof = aggregation::Proof::decode(frame, &call.proof)?;
     let (signers, observed_at_ms) = if proves_itself {
         (Vec::new(), frame.call().block_timestamp.saturating_mul(1_000))
     } else {
-        (agreement::signers(frame, &request, &call, &proof)?, proof.observed_at_ms())
+        (aggregation::signers(frame, &request, &call, &proof)?, proof.observed_at_ms())
     };
-    let answer = match call.code {
-        0 => answer::of(frame, &request, &call.result, observed_at_ms)?,
-        code => Answer::failure(code),
+    let outcome = match call.code {
+        0 => response::resolve(frame, &request, &call.result, observed_at_ms)?,
+        code => RequestOutcome::failure(code),
     };
     list::close(frame, &request)?;
     pay_fee(frame, &request, &signers, proof.relayer)?;
-    request.set_outcome(frame, answer.code, &answer.result)?;
-    let callback = match answer.code {
+    request.set_outcome(frame, outcome.code, &outcome.result)?;
+    let callback = match outcome.code {
         0 => Callback::Result,
         _ if request.on_failure(frame)?.is_zero() => Callback::None,
         _ => Callback::Failure,
     };
     request.set_callback(frame, callback)?;
-    change(frame, &mut request, Status::Settled)?;
+    transition(frame, &mut request, Status::Settled)?;
     if callback == Callback::None {
         release(frame, &request, U256::ZERO)?;
-        change(frame, &mut request, Status::Failed)?;
+        transition(frame, &mut request, Status::Failed)?;
     } else {
-        queue::push(frame, request.requester(), Item::Request(request.id))?;
+        queue::push(frame, request.requester(), ScheduledCall::Request(request.id))?;
     }
-    answer::spread(frame, &request, &answer, &signers)?;
+    response::record_and_evaluate(frame, &request, &outcome, &signers)?;
     Ok(IThings::reportReturn {})
 }
 
@@ -65,22 +67,19 @@ fn check_outcome(
     proves_itself: bool,
 ) -> Result<()> {
     if call.code > CODE_MAX || (call.code != 0 && !call.result.is_empty()) {
-        return Err(PrecompileError::reason(format!("a failure has a code of 1 to {CODE_MAX} and no result")));
+        return Err(custom(&IThings::InvalidReport { fault: ReportFault::MalformedFailure }));
     }
-    if call.code == NO_AGREEMENT && !matches!(request.agreement(), Agreement::Identical | Agreement::Median) {
-        return Err(PrecompileError::reason("code 6 is the end of an agreement among gateways"));
+    if call.code == NO_QUORUM && !matches!(request.aggregation(), Aggregation::Identical | Aggregation::Median) {
+        return Err(custom(&IThings::InvalidReport { fault: ReportFault::UnexpectedNoQuorum }));
     }
-    let most = match proves_itself {
+    let max_bytes = match proves_itself {
         true => CONTENT_PROOF_BYTES_MAX,
         false => usize::try_from(request.max_result_bytes(frame)?).unwrap_or(usize::MAX).min(REQUEST_RESULT_BYTES_MAX),
     };
-    if call.result.len() > most {
-        return Err(custom(&IThings::LimitExceeded { what: "result".to_owned(), limit: U256::from(most) }));
-    }
-    Ok(())
+    check_limit(Limit::ResultBytes, call.result.len(), max_bytes)
 }
 
-/// The fetch fee in equal parts to those who signed and to the relayer, who gets what does not divide too.
+/// Splits the fetch fee equally among the signers and the relayer. The relayer also receives the remainder.
 fn pay_fee(frame: &mut Frame<'_>, request: &Request, signers: &[Address], relayer: Address) -> Result<()> {
     let fee = request.fetch_fee(frame)?;
     if fee.is_zero() {

@@ -1,9 +1,9 @@
-//! Where the answer of a request comes from, and what besides the agreement must prove it.
+//! The data source of a request, which determines the proof that is needed in addition to the aggregation.
 //!
 //! ```text
 //! Request, from +13:
-//!   Provider   +13 its identifier
-//!   Content    +13 bits 0-63 offset, 64-95 length; +14 bytes identifier of the content, binary
+//!   Provider   +13 the provider's ID
+//!   Content    +13 bits 0-63 offset, 64-95 length; +14 bytes binary content identifier
 //! ```
 use super::Request;
 use crate::{
@@ -17,30 +17,30 @@ use pervade_contracts::Fetch;
 pub(super) const OFFSET: Field = Field::new(0, 64);
 pub(super) const LENGTH: Field = Field::new(64, 32);
 
-/// Where the answer of a request comes from.
+/// The data source of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// The thing: the agreement alone decides.
+pub(crate) enum RequestSource {
+    /// A thing. Only the aggregation is verified.
     Thing,
-    /// A thing whose answers a provider of the Contract Database proves besides.
+    /// A thing whose response a Contract Database provider must also verify.
     Provider(B256),
-    /// Anybody who has the blocks.
+    /// Content-addressed data, which any account that has the blocks can report.
     Content(ContentRange),
 }
 
-/// Bytes of a file by its content identifier.
+/// A byte range of a content-addressed file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContentRange {
-    /// Content identifier (CIDv0, CIDv1), binary.
+    /// The content identifier (CIDv0 or CIDv1) in binary form.
     pub cid: Bytes,
-    /// First byte.
+    /// The offset of the first byte.
     pub offset: u64,
-    /// Bytes; 0 for all to the end.
+    /// The number of bytes, or 0 to read to the end.
     pub length: u32,
 }
 
-impl Source {
-    /// Number in a request's head.
+impl RequestSource {
+    /// Returns the discriminant that is stored in the request's head slot.
     pub(super) fn kind(&self) -> u64 {
         match self {
             Self::Thing => 0,
@@ -49,7 +49,7 @@ impl Source {
         }
     }
 
-    /// What its fields stand in, beside the content identifier.
+    /// Returns the storage word with the provider's ID, or with the offset and length.
     pub(super) fn word(&self) -> U256 {
         match self {
             Self::Thing => U256::ZERO,
@@ -58,7 +58,7 @@ impl Source {
         }
     }
 
-    /// Takes the proof off a result.
+    /// Verifies the source's proof in a result, and returns the data that it contains.
     pub(super) fn data(&self, frame: &mut Frame<'_>, request: U256, result: &Bytes) -> Result<Bytes> {
         match self {
             Self::Thing => Ok(result.clone()),
@@ -72,8 +72,8 @@ impl Source {
 }
 
 impl Request {
-    /// Whether whoever has the content settles it: no signature is needed.
+    /// Returns whether this is a content request, whose result needs no signature.
     pub(super) fn is_content(&self, frame: &mut Frame<'_>) -> Result<bool> {
-        Ok(matches!(self.source(frame)?, Source::Content(_)))
+        Ok(matches!(self.source(frame)?, RequestSource::Content(_)))
     }
 }

@@ -1,7 +1,8 @@
-//! Queue, wheel, prices and quotas against plain models. What callers see of things is tested on the real machine, in `evm-ext`.
-mod due;
+//! Tests of the queue, timer wheel, prices, quotas and access rules against simple models. The ABI is tested on revm in
+//! `precompiles/tests`.
 mod prices;
 mod quotas;
+mod scheduler;
 mod sessions;
 
 use crate::memory_host::MemoryHost;

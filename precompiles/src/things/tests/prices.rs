@@ -1,4 +1,4 @@
-//! What due work pays for gas while there is more of it than fits.
+//! Tests of the gas price of scheduled calls under congestion.
 use super::host;
 use crate::{
     Frame, PrecompileCall,
@@ -14,12 +14,12 @@ fn at<T>(host: &mut MemoryHost, block_number: u64, body: impl FnOnce(&mut Frame<
 }
 
 #[test]
-fn the_price_falls_when_there_is_room_again_and_is_the_base_fee_in_the_end() {
+fn price_decays_to_the_base_fee_after_congestion() {
     let mut host = host();
     at(&mut host, 1, |frame| price::note(frame, false));
     assert!(host.is_empty(), "nothing is written without congestion");
     at(&mut host, 2, |frame| price::note(frame, true));
-    assert_eq!(at(&mut host, 2, price::of_block), 1_000, "for the block that is being made it stays");
+    assert_eq!(at(&mut host, 2, price::of_block), 1_000, "the price of the current block does not change");
     at(&mut host, 3, |frame| price::note(frame, true));
     let prices: Vec<_> = (3..7).map(|number| at(&mut host, number, price::of_block)).collect();
     assert_eq!(prices, [1_125, 1_265, 1_107, 1_000]);

@@ -1,4 +1,4 @@
-//! Gas of payers where it has no price.
+//! Tests of gas quotas on chains with free gas.
 use super::host;
 use crate::{memory_host::MemoryHost, things::quotas};
 use alloy_primitives::Address;
@@ -17,16 +17,16 @@ fn free() -> MemoryHost {
 }
 
 #[test]
-fn gas_is_taken_and_given_back_to_the_last_unit_and_only_without_prices() {
+fn quota_is_exact_and_applies_only_with_free_gas() {
     let mut free = free();
-    let most = QUOTA_GAS_DEFAULT;
+    let quota = QUOTA_GAS_DEFAULT;
     let steps = free.run(THINGS_ADDRESS, |frame| {
-        let mut steps = vec![quotas::allows(frame, OTHER, most)?, quotas::allows(frame, OTHER, most + 1)?];
-        quotas::take(frame, OTHER, most)?;
+        let mut steps = vec![quotas::allows(frame, OTHER, quota)?, quotas::allows(frame, OTHER, quota + 1)?];
+        quotas::take(frame, OTHER, quota)?;
         steps.push(quotas::allows(frame, OTHER, 1)?);
         quotas::give_back(frame, OTHER, 7)?;
         steps.extend([quotas::allows(frame, OTHER, 7)?, quotas::allows(frame, OTHER, 8)?]);
-        steps.push(quotas::allows(frame, RELAYER, most)?);
+        steps.push(quotas::allows(frame, RELAYER, quota)?);
         Ok(steps)
     });
     assert_eq!(steps.unwrap(), [true, false, false, true, false, true]);

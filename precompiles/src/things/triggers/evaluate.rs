@@ -1,10 +1,10 @@
-//! Looking at what a thing said: which of its watchers fire.
+//! Evaluates the triggers that watch a thing against its observations.
 //!
-//! Each look is paid by the trigger's owner to whoever brought the message, who paid the gas for it: what it took, and no more.
+//! The sender of the transaction pays the gas for each evaluation, and the trigger's owner reimburses the sender.
 use super::{
     Trigger, fire,
-    record::{Cause, State},
-    watch::is_permitted,
+    lifecycle::is_permitted,
+    record::{Cause, TriggerState},
 };
 use crate::{
     Frame,
@@ -12,7 +12,7 @@ use crate::{
     things::{
         ENCOUNTERS,
         IThings::{self, Comparison, TriggerKind},
-        POSITIONS, Result, Voucher, WATCHERS, balances,
+        POSITIONS, Result, TrustLevel, WATCHERS, balances,
         entry::{Thing, WATCH_BIT},
         geodesy::Position,
         observations::Observation,
@@ -22,28 +22,28 @@ use alloy_primitives::{Address, B256, I256, U256};
 use num_bigint::{BigInt, Sign};
 use pervade_chainspec::params::{EVALUATION_GAS, THINGS_ADDRESS};
 
-/// The list of those who watch a thing's messages, whatever they say.
+/// The key of the triggers that watch all messages of a thing.
 const ANY_KEY: (B256, B256) = (B256::ZERO, B256::ZERO);
-/// The list of those who watch where a thing is.
+/// The key of the triggers that watch a thing's position.
 pub(super) const POSITIONS_KEY: (B256, B256) = (B256::ZERO, B256::with_last_byte(1));
-/// The list of those who watch whom a thing meets.
+/// The key of the triggers that watch a thing's encounters.
 pub(super) const ENCOUNTERS_KEY: (B256, B256) = (B256::ZERO, B256::with_last_byte(2));
 
-/// A thing in one of its generations: what was set or said in an earlier one means nothing in a later one.
+/// A thing's name and generation. Triggers and observations apply to one generation only.
 pub(super) type Generation = (B256, u64);
 
-/// A thing that has said something.
+/// The thing that reported the observations being evaluated.
 #[derive(Debug, Clone, Copy)]
-pub struct Speaker {
+pub struct ReportingThing {
     name: B256,
     entry: Thing,
 }
 
-impl Speaker {
-    /// The registered thing with this name.
+impl ReportingThing {
+    /// Loads the registered thing with this name.
     ///
     /// # Errors
-    /// There is none.
+    /// Returns an error if no such thing is registered.
     pub fn load(frame: &mut Frame<'_>, name: B256) -> Result<Self> {
         Ok(Self::new(name, Thing::load(frame, name)?))
     }
@@ -57,126 +57,149 @@ impl Speaker {
     }
 }
 
-/// The value of a thing's generation in a mapping by thing and generation.
+/// Returns the slot for a thing's generation in a mapping that is keyed by thing and generation.
 fn of_generation(frame: &mut Frame<'_>, table: U256, (thing, generation): Generation) -> Result<U256> {
     let of_thing = frame.mapping(table, thing)?;
     frame.mapping_of(of_thing, U256::from(generation))
 }
 
-/// Slot of a list of watchers: of a property of a model, or one of the keys above.
-pub(super) fn watchers_slot(frame: &mut Frame<'_>, of: Generation, (model, property): (B256, B256)) -> Result<U256> {
-    let of_thing = of_generation(frame, WATCHERS, of)?;
+/// Returns the slot of the watcher list for a model and property, or for one of the keys above.
+pub(super) fn watchers_slot(
+    frame: &mut Frame<'_>,
+    generation: Generation,
+    (model, property): (B256, B256),
+) -> Result<U256> {
+    let of_thing = of_generation(frame, WATCHERS, generation)?;
     let of_model = frame.mapping(of_thing, model)?;
     frame.mapping(of_model, property)
 }
 
-/// A message of a thing was accepted, whatever it says.
+/// Evaluates the triggers that fire on every accepted message.
 pub(in crate::things) fn published(
     frame: &mut Frame<'_>,
-    speaker: &Speaker,
-    (observed_at_ms, voucher): (u64, Voucher),
+    reporter: &ReportingThing,
+    observed_at_ms: u64,
+    trust_level: TrustLevel,
 ) -> Result<()> {
-    wake(frame, speaker, (ANY_KEY, voucher), |_, _| Ok(Some(Cause { time_ms: observed_at_ms, ..Cause::default() })))
+    evaluate_list(frame, reporter, ANY_KEY, trust_level, |_, _| {
+        Ok(Some(Cause { time_ms: observed_at_ms, ..Cause::default() }))
+    })
 }
 
-/// A thing, in its present generation, said something in a message or as the answer to a request: lets those who watch it look.
+/// Evaluates a thing's triggers against observations from a message or response.
 ///
 /// # Errors
-/// No gas for it, or the state cannot be read.
-pub fn observe(frame: &mut Frame<'_>, speaker: &Speaker, observations: &[Observation], voucher: Voucher) -> Result<()> {
-    for seen in observations {
-        wake(frame, speaker, ((seen.model, seen.property), voucher), |frame, trigger| match trigger.kind() {
-            TriggerKind::Threshold => Ok(crosses(frame, trigger, seen)?.then(|| said_by(seen))),
-            _ => Ok(Some(said_by(seen))),
+/// Returns an error if the call runs out of gas or the state cannot be read.
+pub fn observe(
+    frame: &mut Frame<'_>,
+    reporter: &ReportingThing,
+    observations: &[Observation],
+    trust_level: TrustLevel,
+) -> Result<()> {
+    for observation in observations {
+        evaluate_list(frame, reporter, (observation.model, observation.property), trust_level, |frame, trigger| {
+            match trigger.kind() {
+                TriggerKind::Threshold => Ok(crosses(frame, trigger, observation)?.then(|| cause_of(observation))),
+                _ => Ok(Some(cause_of(observation))),
+            }
         })?;
-        if seen.subject != speaker.name {
-            meet(frame, speaker, (seen, voucher))?;
-        } else if seen.is_position {
-            move_to(frame, speaker, (seen, voucher))?;
+        if observation.subject != reporter.name {
+            meet(frame, reporter, observation, trust_level)?;
+        } else if observation.is_position {
+            move_to(frame, reporter, observation, trust_level)?;
         }
     }
     Ok(())
 }
 
-/// A value that something said, as what a trigger fires on.
-fn said_by(seen: &Observation) -> Cause {
-    Cause { number: seen.number, exponent: seen.exponent, time_ms: seen.time_ms, ..Cause::default() }
+/// Converts an observation to the cause of a firing.
+fn cause_of(observation: &Observation) -> Cause {
+    Cause {
+        number: observation.number,
+        exponent: observation.exponent,
+        time_ms: observation.time_ms,
+        ..Cause::default()
+    }
 }
 
-/// Lets each watcher in a list of the thing, and in the same list of its fleet, look; those that pay and that `decides` names fire.
-fn wake(
+/// Evaluates each active trigger in the thing's and its fleet's list for `key`, and fires those for which `decides`
+/// returns a cause.
+fn evaluate_list(
     frame: &mut Frame<'_>,
-    speaker: &Speaker,
-    (key, voucher): ((B256, B256), Voucher),
+    reporter: &ReportingThing,
+    key: (B256, B256),
+    trust_level: TrustLevel,
     mut decides: impl FnMut(&mut Frame<'_>, &mut Trigger) -> Result<Option<Cause>>,
 ) -> Result<()> {
-    for of in [Some(speaker.generation()), speaker.entry.watched_fleet()].into_iter().flatten() {
-        let slot = watchers_slot(frame, of, key)?;
+    for generation in [Some(reporter.generation()), reporter.entry.watched_fleet()].into_iter().flatten() {
+        let slot = watchers_slot(frame, generation, key)?;
         let count: u64 = frame.load(THINGS_ADDRESS, slot)?.saturating_to();
         if count == 0 {
             continue;
         }
         let first = frame.elements(slot)?;
-        for place in 0..count {
-            let id = frame.load(THINGS_ADDRESS, offset(first, place))?;
+        for index in 0..count {
+            let id = frame.load(THINGS_ADDRESS, offset(first, index))?;
             let Some(mut trigger) = Trigger::find(frame, id)? else { continue };
-            if !rests(&trigger) && suffices(voucher, &trigger) && may_look(frame, &mut trigger)? {
-                look(frame, (speaker, of.0 != speaker.name), trigger, &mut decides)?;
+            if !is_inactive(&trigger) && meets_minimum(trust_level, &trigger) && can_evaluate(frame, &mut trigger)? {
+                evaluate(frame, reporter, generation.0 != reporter.name, trigger, &mut decides)?;
             }
         }
     }
     Ok(())
 }
 
-fn rests(trigger: &Trigger) -> bool {
-    matches!(trigger.state(), State::Queued | State::Done | State::Asleep)
+fn is_inactive(trigger: &Trigger) -> bool {
+    matches!(trigger.state(), TriggerState::Queued | TriggerState::Done | TriggerState::Suspended)
 }
 
-/// One look, at the cost of the trigger's owner.
-fn look(
+/// Evaluates one trigger at its owner's expense.
+fn evaluate(
     frame: &mut Frame<'_>,
-    (speaker, is_on_fleet): (&Speaker, bool),
+    reporter: &ReportingThing,
+    is_on_fleet: bool,
     mut trigger: Trigger,
     decides: &mut impl FnMut(&mut Frame<'_>, &mut Trigger) -> Result<Option<Cause>>,
 ) -> Result<()> {
     let before = frame.gas_left();
     if is_on_fleet {
-        trigger = trigger.for_instance(frame, speaker.generation())?;
+        trigger = trigger.for_instance(frame, reporter.generation())?;
     }
-    // An instance's own grant comes before its fleet's.
-    let is_left_out = is_on_fleet && (rests(&trigger) || !speaker.entry.allows(frame, trigger.owner(), WATCH_BIT)?);
-    let cause = if is_left_out { None } else { decides(frame, &mut trigger)? };
-    let used = LOOK_GAS.saturating_add(before.saturating_sub(frame.gas_left()));
-    pay_for_look(frame, trigger.owner(), used)?;
+    // A grant on the instance takes precedence over the grant on its fleet.
+    let is_rejected =
+        is_on_fleet && (is_inactive(&trigger) || !reporter.entry.allows(frame, trigger.owner(), WATCH_BIT)?);
+    let cause = if is_rejected { None } else { decides(frame, &mut trigger)? };
+    let used = EVALUATION_BASE_GAS.saturating_add(before.saturating_sub(frame.gas_left()));
+    pay_for_evaluation(frame, trigger.owner(), used)?;
     let Some(cause) = cause else { return Ok(()) };
-    let (_, _, interval) = trigger.reach(frame)?;
+    let (_, _, interval) = trigger.bounds(frame)?;
     let last = trigger.last_firing(frame)?;
     if last != 0 && frame.call().block_timestamp < last.saturating_add(interval) {
         return Ok(());
     }
-    let (other, _) = other_thing(frame, &trigger, speaker.name)?;
-    fire(frame, &mut trigger, &Cause { things: (speaker.name, other), ..cause })
+    let (other, _) = other_thing(frame, &trigger, reporter.name)?;
+    fire(frame, &mut trigger, &Cause { things: (reporter.name, other), ..cause })
 }
 
-/// Whether somebody's word is as strong as the trigger wants it.
-fn suffices(voucher: Voucher, trigger: &Trigger) -> bool {
-    voucher as u8 >= trigger.least() as u8
+/// Returns whether a trust level meets the trigger's minimum.
+fn meets_minimum(trust_level: TrustLevel, trigger: &Trigger) -> bool {
+    trust_level as u8 >= trigger.minimum() as u8
 }
 
-/// When a thing said where it is, or whom it met, and who vouched for that.
-const SAID_MS: Field = Field::new(0, 64);
-const VOUCHED: Field = Field::new(64, 8);
+/// The time and trust level of a stored position or encounter.
+const REPORTED_MS: Field = Field::new(0, 64);
+const TRUST_LEVEL: Field = Field::new(64, 8);
 
-fn said(time_ms: u64, voucher: Voucher) -> U256 {
-    VOUCHED.set_u64(SAID_MS.set_u64(U256::ZERO, time_ms), u64::from(voucher as u8))
+fn pack_report(time_ms: u64, trust_level: TrustLevel) -> U256 {
+    TRUST_LEVEL.set_u64(REPORTED_MS.set_u64(U256::ZERO, time_ms), u64::from(trust_level as u8))
 }
 
-/// When, unix ms; 0: never, or by a weaker word than the trigger wants.
-fn said_for(trigger: &Trigger, word: U256) -> u64 {
-    if VOUCHED.get_u64(word) >= u64::from(trigger.least() as u8) { SAID_MS.get_u64(word) } else { 0 }
+/// Returns the stored time in Unix milliseconds, or 0 if there is none or its trust level is too low for the trigger.
+fn reported_ms(trigger: &Trigger, word: U256) -> u64 {
+    if TRUST_LEVEL.get_u64(word) >= u64::from(trigger.minimum() as u8) { REPORTED_MS.get_u64(word) } else { 0 }
 }
 
-/// The thing that a trigger names beside this one, in the generation that it watches.
+/// Returns the trigger's other thing, in the generation that the trigger watches.
 fn other_thing(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256) -> Result<Generation> {
     let (generation, other) = trigger.generations(frame)?;
     match trigger.thing(frame)? {
@@ -185,54 +208,56 @@ fn other_thing(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256) -> Result<
     }
 }
 
-/// What a look takes besides the decision, at least: finding the trigger, its grant and the balances, all read before.
-const LOOK_GAS: u64 = 1_500;
+/// The minimum gas of an evaluation apart from its condition. It covers loading the trigger, its grant and the
+/// balances.
+const EVALUATION_BASE_GAS: u64 = 1_500;
 
-/// What so much gas of a look costs, wei.
-fn price_of_look(frame: &Frame<'_>, gas: u64) -> U256 {
+/// Returns the reimbursement in wei for an evaluation that used `gas`.
+fn evaluation_price(frame: &Frame<'_>, gas: u64) -> U256 {
     U256::from(gas.min(EVALUATION_GAS)).saturating_mul(U256::from(frame.call().base_fee))
 }
 
-/// The owner, who has the money for the dearest look, pays whoever brought the message.
-fn pay_for_look(frame: &mut Frame<'_>, owner: Address, gas: u64) -> Result<()> {
-    let price = price_of_look(frame, gas);
+/// Reimburses the sender from the owner's balance, which [`can_evaluate`] has checked.
+fn pay_for_evaluation(frame: &mut Frame<'_>, owner: Address, gas: u64) -> Result<()> {
+    let price = evaluation_price(frame, gas);
     match balances::take(frame, owner, price)? {
         true => balances::credit(frame, frame.call().caller, price),
         false => Ok(()),
     }
 }
 
-/// Whether a look can be paid; a trigger whose owner cannot pay, or may not watch any more, falls asleep.
-fn may_look(frame: &mut Frame<'_>, trigger: &mut Trigger) -> Result<bool> {
-    let price = price_of_look(frame, EVALUATION_GAS);
-    if is_permitted(frame, trigger)? && balances::of(frame, trigger.owner())?.0 >= price {
+/// Returns whether the trigger's owner may still watch the thing and can pay for an evaluation. Suspends the trigger
+/// otherwise.
+fn can_evaluate(frame: &mut Frame<'_>, trigger: &mut Trigger) -> Result<bool> {
+    let price = evaluation_price(frame, EVALUATION_GAS);
+    if is_permitted(frame, trigger)? && balances::load(frame, trigger.owner())?.0 >= price {
         return Ok(true);
     }
-    trigger.set_state(frame, State::Asleep)?;
-    frame.emit(THINGS_ADDRESS, &IThings::TriggerSlept { triggerId: trigger.id })?;
+    trigger.set_state(frame, TriggerState::Suspended)?;
+    frame.emit(THINGS_ADDRESS, &IThings::TriggerSuspended { triggerId: trigger.id })?;
     Ok(false)
 }
 
-/// Whether a value crosses the threshold: it is beyond now, and was on this side when the trigger was armed. A value from before
-/// the last crossing has come too late to change anything.
-fn crosses(frame: &mut Frame<'_>, trigger: &mut Trigger, seen: &Observation) -> Result<bool> {
-    let (_, max_age, _) = trigger.reach(frame)?;
-    if is_stale(frame, seen.time_ms, max_age) || seen.time_ms < trigger.crossed_ms(frame)? {
+/// Returns whether a value fires an armed threshold trigger. Values older than the last crossing are ignored.
+fn crosses(frame: &mut Frame<'_>, trigger: &mut Trigger, observation: &Observation) -> Result<bool> {
+    let (_, max_age, _) = trigger.bounds(frame)?;
+    if is_stale(frame, observation.time_ms, max_age) || observation.time_ms < trigger.crossed_ms(frame)? {
         return Ok(false);
     }
     let threshold = decimal(trigger.threshold(frame)?);
     let back = BigInt::from_bytes_be(Sign::Plus, &trigger.hysteresis(frame)?.to_be_bytes::<32>());
     let comparison = trigger.comparison();
-    let (value, threshold, back) = aligned(decimal(seen.number), seen.exponent, threshold, back, trigger.exponent());
-    let beyond = holds(comparison, &value, &threshold);
-    if trigger.state() == State::Armed {
+    let (value, threshold, back) =
+        aligned(decimal(observation.number), observation.exponent, threshold, back, trigger.exponent());
+    let beyond = compare(comparison, &value, &threshold);
+    if trigger.state() == TriggerState::Armed {
         return Ok(beyond);
     }
-    // Fired before: armed again when it went back far enough, without firing by that.
+    // The trigger has fired. It is re-armed, without firing, once the value has moved back by the hysteresis.
     let rearmed = !beyond && went_back(comparison, &value, &threshold, &back);
     if rearmed {
-        trigger.set_crossed_ms(frame, seen.time_ms)?;
-        trigger.set_state(frame, State::Armed)?;
+        trigger.set_crossed_ms(frame, observation.time_ms)?;
+        trigger.set_state(frame, TriggerState::Armed)?;
     }
     Ok(false)
 }
@@ -246,7 +271,7 @@ fn decimal(number: I256) -> BigInt {
     BigInt::from_signed_bytes_be(&number.to_be_bytes::<32>())
 }
 
-/// Value and threshold in the same unit: the finer one of both exponents. They differ by 255 digits at most.
+/// Scales the value, threshold and hysteresis to the smaller of the two exponents, which differ by at most 255.
 fn aligned(value: BigInt, exponent: i8, threshold: BigInt, back: BigInt, unit: i8) -> (BigInt, BigInt, BigInt) {
     let power = |digits: i16| BigInt::from(10u8).pow(u32::try_from(digits).unwrap_or_default());
     let difference = i16::from(exponent).saturating_sub(i16::from(unit));
@@ -258,7 +283,7 @@ fn aligned(value: BigInt, exponent: i8, threshold: BigInt, back: BigInt, unit: i
     }
 }
 
-/// Whether a value is so far on the side where the comparison does not hold.
+/// Returns whether a value is at least `back` away from the threshold, on the side where the comparison is false.
 #[allow(clippy::arithmetic_side_effects, reason = "numbers of any size")]
 fn went_back(comparison: Comparison, value: &BigInt, threshold: &BigInt, back: &BigInt) -> bool {
     match comparison {
@@ -273,7 +298,7 @@ fn scaled(number: BigInt, factor: &BigInt) -> BigInt {
     number * factor
 }
 
-fn holds(comparison: Comparison, value: &BigInt, threshold: &BigInt) -> bool {
+fn compare(comparison: Comparison, value: &BigInt, threshold: &BigInt) -> bool {
     match comparison {
         Comparison::Less => value < threshold,
         Comparison::LessOrEqual => value <= threshold,
@@ -285,77 +310,93 @@ fn holds(comparison: Comparison, value: &BigInt, threshold: &BigInt) -> bool {
     }
 }
 
-/// A thing said where it is: kept if it is newer than what is known, and looked at with the other's.
-fn move_to(frame: &mut Frame<'_>, speaker: &Speaker, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
-    let thing = speaker.generation();
+/// Stores a thing's position unless it is outdated, and evaluates its `Colocated` triggers.
+fn move_to(
+    frame: &mut Frame<'_>,
+    reporter: &ReportingThing,
+    observation: &Observation,
+    trust_level: TrustLevel,
+) -> Result<()> {
+    let thing = reporter.generation();
     let slot = of_generation(frame, POSITIONS, thing)?;
-    let known = SAID_MS.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?);
-    let Some(here) = Position::unpack(seen.number) else { return Ok(()) };
-    if seen.time_ms < known {
+    let known = REPORTED_MS.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?);
+    let Some(here) = Position::unpack(observation.number) else { return Ok(()) };
+    if observation.time_ms < known {
         return Ok(());
     }
-    frame.store(THINGS_ADDRESS, slot, seen.number.into_raw())?;
-    frame.store(THINGS_ADDRESS, offset(slot, 1), said(seen.time_ms, voucher))?;
-    wake(frame, speaker, (POSITIONS_KEY, voucher), |frame, trigger| {
-        Ok(comes_near(frame, trigger, thing.0, here, seen.time_ms)?.then(|| said_by(seen)))
+    frame.store(THINGS_ADDRESS, slot, observation.number.into_raw())?;
+    frame.store(THINGS_ADDRESS, offset(slot, 1), pack_report(observation.time_ms, trust_level))?;
+    evaluate_list(frame, reporter, POSITIONS_KEY, trust_level, |frame, trigger| {
+        Ok(comes_near(frame, trigger, thing.0, here, observation.time_ms)?.then(|| cause_of(observation)))
     })
 }
 
-/// Price of a distance: some forty multiplications of wide numbers.
+/// The gas for computing a distance, which takes about forty wide multiplications.
 const DISTANCE_GAS: u64 = 2_000;
 
 fn comes_near(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256, here: Position, time_ms: u64) -> Result<bool> {
     let other = other_thing(frame, trigger, thing)?;
     let slot = of_generation(frame, POSITIONS, other)?;
     let number = frame.load(THINGS_ADDRESS, slot)?;
-    let other_time = said_for(trigger, frame.load(THINGS_ADDRESS, offset(slot, 1))?);
-    let (radius, max_age, _) = trigger.reach(frame)?;
+    let other_time = reported_ms(trigger, frame.load(THINGS_ADDRESS, offset(slot, 1))?);
+    let (radius, max_age, _) = trigger.bounds(frame)?;
     let usable = other_time != 0 && !is_stale(frame, time_ms, max_age) && !is_stale(frame, other_time, max_age);
     let Some(there) = Position::unpack(I256::from_raw(number)).filter(|_| usable) else { return Ok(false) };
     frame.charge(DISTANCE_GAS)?;
     let distance_mm = here.chord_mm(there);
     let radius_mm = radius.saturating_mul(1_000);
-    if trigger.state() == State::Armed {
+    if trigger.state() == TriggerState::Armed {
         return Ok(distance_mm <= radius_mm);
     }
     let back_mm = trigger.hysteresis(frame)?.saturating_mul(U256::from(1_000));
     if U256::from(distance_mm) > U256::from(radius_mm).saturating_add(back_mm) {
-        trigger.set_state(frame, State::Armed)?;
+        trigger.set_state(frame, TriggerState::Armed)?;
     }
     Ok(false)
 }
 
-/// A thing said that it met another one: counts when both said so.
-fn meet(frame: &mut Frame<'_>, speaker: &Speaker, (seen, voucher): (&Observation, Voucher)) -> Result<()> {
-    let (thing, other) = (speaker.generation(), seen.subject);
+/// Stores that a thing encountered another one, and evaluates its `Encountered` triggers. Both things must report the
+/// encounter.
+fn meet(
+    frame: &mut Frame<'_>,
+    reporter: &ReportingThing,
+    observation: &Observation,
+    trust_level: TrustLevel,
+) -> Result<()> {
+    let (thing, other) = (reporter.generation(), observation.subject);
     let own = of_generation(frame, ENCOUNTERS, thing)?;
     let own = frame.mapping(own, other)?;
-    let known = SAID_MS.get_u64(frame.load(THINGS_ADDRESS, own)?);
-    if seen.time_ms <= known {
+    let known = REPORTED_MS.get_u64(frame.load(THINGS_ADDRESS, own)?);
+    if observation.time_ms <= known {
         return Ok(());
     }
-    frame.store(THINGS_ADDRESS, own, said(seen.time_ms, voucher))?;
-    let heard = match Thing::find(frame, other)? {
+    frame.store(THINGS_ADDRESS, own, pack_report(observation.time_ms, trust_level))?;
+    let reverse = match Thing::find(frame, other)? {
         Some(found) => {
-            let heard = of_generation(frame, ENCOUNTERS, (other, found.generation()))?;
-            let heard = frame.mapping(heard, thing.0)?;
-            frame.load(THINGS_ADDRESS, heard)?
+            let reverse = of_generation(frame, ENCOUNTERS, (other, found.generation()))?;
+            let reverse = frame.mapping(reverse, thing.0)?;
+            frame.load(THINGS_ADDRESS, reverse)?
         }
         None => U256::ZERO,
     };
-    wake(frame, speaker, (ENCOUNTERS_KEY, voucher), |frame, trigger| {
-        let other_time = said_for(trigger, heard);
+    evaluate_list(frame, reporter, ENCOUNTERS_KEY, trust_level, |frame, trigger| {
+        let other_time = reported_ms(trigger, reverse);
         let pair = (trigger.thing(frame)?, trigger.other_thing(frame)?);
-        let (_, max_age, _) = trigger.reach(frame)?;
-        let both = other_time != 0 && !is_stale(frame, seen.time_ms, max_age) && !is_stale(frame, other_time, max_age);
+        let (_, max_age, _) = trigger.bounds(frame)?;
+        let both =
+            other_time != 0 && !is_stale(frame, observation.time_ms, max_age) && !is_stale(frame, other_time, max_age);
         let met_ms = match pair {
-            named if named == (thing.0, other) => (seen.time_ms, other_time),
-            named if named == (other, thing.0) => (other_time, seen.time_ms),
+            named if named == (thing.0, other) => (observation.time_ms, other_time),
+            named if named == (other, thing.0) => (other_time, observation.time_ms),
             _ => return Ok(None),
         };
-        // Each said it anew since what it fired on last, by its own clock.
+        // Both reports must be newer than at the last firing, each by its own thing's clock.
         let last_ms = trigger.met_ms(frame)?;
-        let anew = met_ms.0 > last_ms.0 && met_ms.1 > last_ms.1;
-        Ok((both && anew).then(|| Cause { time_ms: other_time.max(seen.time_ms), met_ms, ..said_by(seen) }))
+        let is_new = met_ms.0 > last_ms.0 && met_ms.1 > last_ms.1;
+        Ok((both && is_new).then(|| Cause {
+            time_ms: other_time.max(observation.time_ms),
+            met_ms,
+            ..cause_of(observation)
+        }))
     })
 }

@@ -1,8 +1,8 @@
-//! [`Trigger`]: the stored trigger, slot by slot; see the module above for the layout.
+//! [`Trigger`]: accessors for a stored trigger. The parent module describes the layout.
 use crate::{
     Frame,
     slots::{Field, offset, word},
-    things::{IThings, Item, Result, TRIGGERS, Voucher, custom},
+    things::{IThings, Result, ScheduledCall, TRIGGERS, TrustLevel, custom},
 };
 use alloy_primitives::{Address, B256, FixedBytes, I256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -12,7 +12,7 @@ const KIND: Field = Field::new(160, 8);
 const COMPARISON: Field = Field::new(168, 8);
 const EXPONENT: Field = Field::new(176, 8);
 const STATE: Field = Field::new(184, 8);
-const LEAST: Field = Field::new(192, 8);
+const MIN_TRUST_LEVEL: Field = Field::new(192, 8);
 const RADIUS: Field = Field::new(0, 32);
 const MAX_AGE: Field = Field::new(32, 64);
 const FIRST_TIME: Field = Field::new(96, 64);
@@ -30,44 +30,44 @@ const FIRED_EXPONENT: Field = Field::new(0, 8);
 const FIRED_TIME: Field = Field::new(8, 64);
 const MET: Field = Field::new(72, 64);
 const OTHER_MET: Field = Field::new(136, 64);
-/// The parts of an item of the queue.
+/// The fields of a trigger's item in the queue.
 const ITEM_TRIGGER: Field = Field::new(0, 64);
 const ITEM_INSTANCE: Field = Field::new(64, 184);
 
-/// What a trigger waits for.
+/// The state of a trigger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::things) enum State {
-    /// To be fired.
+pub(in crate::things) enum TriggerState {
+    /// The trigger can fire.
     Armed = 1,
-    /// It fired; to be armed again it must first go back by its hysteresis.
+    /// The trigger has fired, and is re-armed when the value moves back by the hysteresis.
     Fired = 2,
-    /// Its action waits in the queue.
+    /// The action is in the queue.
     Queued = 3,
-    /// Its owner could not pay.
-    Asleep = 4,
-    /// It has fired as often as it was to, or was taken back.
+    /// The owner could not pay or lost its grant.
+    Suspended = 4,
+    /// The trigger was deleted or has reached its last firing.
     Done = 5,
 }
 
-/// What a trigger fires on.
+/// The observation or time that fired a trigger.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::things) struct Cause {
-    /// The thing that said it, and the other one.
+    /// The thing that reported the observation, and the other thing.
     pub(in crate::things) things: (B256, B256),
     pub(in crate::things) number: I256,
     pub(in crate::things) exponent: i8,
     pub(in crate::things) time_ms: u64,
-    /// Of an encounter: when the trigger's thing said so, and when its other thing did, unix ms.
+    /// For an encounter, the times of the reports by `thing` and by `otherThing`, in Unix milliseconds.
     pub(in crate::things) met_ms: (u64, u64),
 }
 
-impl State {
-    fn of(head: U256) -> Self {
+impl TriggerState {
+    fn from_head(head: U256) -> Self {
         match STATE.get_u64(head) {
             0 | 1 => Self::Armed,
             2 => Self::Fired,
             3 => Self::Queued,
-            4 => Self::Asleep,
+            4 => Self::Suspended,
             _ => Self::Done,
         }
     }
@@ -79,11 +79,11 @@ pub(in crate::things) struct Trigger {
     pub(in crate::things) id: U256,
     slot: U256,
     head: U256,
-    /// Of a trigger on a fleet: the instance that is looked at.
+    /// For a trigger on a fleet, the instance that is being evaluated.
     instance: Option<Instance>,
 }
 
-/// The state of a trigger on a fleet for one instance.
+/// The state of a fleet trigger for one instance.
 #[derive(Debug, Clone, Copy)]
 struct Instance {
     item: U256,
@@ -92,7 +92,7 @@ struct Instance {
 }
 
 impl Trigger {
-    /// By its id, or by its item in the queue.
+    /// Loads a trigger by its ID or by its item in the queue.
     pub(in crate::things) fn find(frame: &mut Frame<'_>, item: U256) -> Result<Option<Self>> {
         let id = ITEM_TRIGGER.get(item);
         let slot = frame.mapping_of(TRIGGERS, id)?;
@@ -104,7 +104,7 @@ impl Trigger {
         Ok(Some(if item == id { trigger } else { trigger.with_item(frame, item)? }))
     }
 
-    /// A trigger on a fleet, as it is for one generation of an instance.
+    /// Returns a fleet trigger with the state for one generation of an instance.
     pub(super) fn for_instance(self, frame: &mut Frame<'_>, (thing, generation): (B256, u64)) -> Result<Self> {
         let hash = frame.keccak(&[thing, U256::from(generation).into()].concat())?;
         self.with_item(frame, ITEM_INSTANCE.set(self.id, ITEM_INSTANCE.get(word(hash))))
@@ -115,29 +115,29 @@ impl Trigger {
         Ok(Self { instance: Some(Instance { item, slot, head: frame.load(THINGS_ADDRESS, slot)? }), ..self })
     }
 
-    /// What stands for its action in the queue.
-    pub(super) fn item(&self) -> Item {
-        Item::Trigger(self.instance.map_or(self.id, |instance| instance.item))
+    /// Returns the scheduled call for the trigger's action.
+    pub(super) fn item(&self) -> ScheduledCall {
+        ScheduledCall::Trigger(self.instance.map_or(self.id, |instance| instance.item))
     }
 
-    /// The id of the trigger that an item of the queue is of.
+    /// Extracts the trigger's ID from an item in the queue.
     pub(in crate::things) fn id_of(item: U256) -> U256 {
         ITEM_TRIGGER.get(item)
     }
 
-    /// A trigger whose action waits in the queue.
+    /// Loads a trigger if its action is queued.
     pub(in crate::things) fn queued(frame: &mut Frame<'_>, id: U256) -> Result<Option<Self>> {
         Ok(Self::find(frame, id)?.filter(Self::is_queued))
     }
 
-    /// Whether its action waits in the queue, or runs.
+    /// Returns whether the action is queued or running.
     pub(in crate::things) fn is_queued(&self) -> bool {
-        self.state() == State::Queued
+        self.state() == TriggerState::Queued
     }
 
-    /// Whether its owner could not pay, or may not watch any more.
-    pub(in crate::things) fn is_asleep(&self) -> bool {
-        self.state() == State::Asleep
+    /// Returns whether the trigger is suspended.
+    pub(in crate::things) fn is_suspended(&self) -> bool {
+        self.state() == TriggerState::Suspended
     }
 
     pub(super) fn load(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
@@ -145,60 +145,60 @@ impl Trigger {
         found.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
     }
 
-    /// Writes a new trigger, which watches these generations of the thing and the other one.
+    /// Stores a new trigger that watches the given generations of its two things.
     pub(super) fn create(
         frame: &mut Frame<'_>,
         id: U256,
         owner: Address,
-        (of, least): (&IThings::Trigger, Voucher),
+        (definition, minimum): (&IThings::Trigger, TrustLevel),
         (generation, other): (u64, u64),
     ) -> Result<Self> {
         let slot = frame.mapping_of(TRIGGERS, id)?;
         let head = OWNER.set_address(U256::ZERO, owner);
-        let head = KIND.set_u64(head, u64::from(of.kind as u8));
-        let head = COMPARISON.set_u64(head, u64::from(of.comparison as u8));
-        let head = EXPONENT.set_u64(head, u64::from(of.exponent.to_be_bytes()[0]));
-        let head = LEAST.set_u64(STATE.set_u64(head, State::Armed as u64), u64::from(least as u8));
+        let head = KIND.set_u64(head, u64::from(definition.kind as u8));
+        let head = COMPARISON.set_u64(head, u64::from(definition.comparison as u8));
+        let head = EXPONENT.set_u64(head, u64::from(definition.exponent.to_be_bytes()[0]));
+        let head = MIN_TRUST_LEVEL.set_u64(STATE.set_u64(head, TriggerState::Armed as u64), u64::from(minimum as u8));
         frame.store(THINGS_ADDRESS, slot, head)?;
-        let times = RADIUS.set_u64(U256::ZERO, of.radiusMetres.into());
-        let times = MAX_AGE.set_u64(times, of.maxAge);
-        let times = INTERVAL.set_u64(FIRST_TIME.set_u64(times, of.firstTime), of.interval);
-        let action = ACTION.set(U256::ZERO, U256::from_be_slice(of.action.as_slice()));
-        let action = ACTION_GAS.set_u64(action, of.actionGas.into());
-        let action = MAX_FIRINGS.set_u64(action, of.maxFirings.into());
-        let action = MAX_FEE.set(action, U256::from(of.maxFeePerGas));
+        let times = RADIUS.set_u64(U256::ZERO, definition.radiusMeters.into());
+        let times = MAX_AGE.set_u64(times, definition.maxAge);
+        let times = INTERVAL.set_u64(FIRST_TIME.set_u64(times, definition.firstTime), definition.interval);
+        let action = ACTION.set(U256::ZERO, U256::from_be_slice(definition.action.as_slice()));
+        let action = ACTION_GAS.set_u64(action, definition.actionGas.into());
+        let action = MAX_FIRINGS.set_u64(action, definition.maxFirings.into());
+        let action = MAX_FEE.set(action, U256::from(definition.maxFeePerGas));
         let words = [
-            word(of.thing),
-            word(of.otherThing),
-            word(of.model),
-            word(of.property),
-            of.threshold.into_raw(),
-            of.hysteresis,
+            word(definition.thing),
+            word(definition.otherThing),
+            word(definition.model),
+            word(definition.property),
+            definition.threshold.into_raw(),
+            definition.hysteresis,
             times,
             action,
         ];
-        for (place, value) in (1u64..).zip(words) {
-            frame.store(THINGS_ADDRESS, offset(slot, place), value)?;
+        for (index, value) in (1u64..).zip(words) {
+            frame.store(THINGS_ADDRESS, offset(slot, index), value)?;
         }
         let generations = OTHER_GENERATION.set_u64(GENERATION.set_u64(U256::ZERO, generation), other);
         frame.store(THINGS_ADDRESS, offset(slot, 9), generations)?;
         Ok(Self { id, slot, head, instance: None })
     }
 
-    /// What it fired on, from place 10 on, is an instance's own.
-    fn slot_of(&self, place: u64) -> U256 {
-        offset(self.instance.filter(|_| place >= 10).map_or(self.slot, |instance| instance.slot), place)
+    /// Returns the slot of a field. The fields from offset 10 onward are stored per instance.
+    fn slot_of(&self, index: u64) -> U256 {
+        offset(self.instance.filter(|_| index >= 10).map_or(self.slot, |instance| instance.slot), index)
     }
 
-    fn field(&self, frame: &mut Frame<'_>, place: u64) -> Result<U256> {
-        frame.load(THINGS_ADDRESS, self.slot_of(place))
+    fn field(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
+        frame.load(THINGS_ADDRESS, self.slot_of(index))
     }
 
-    fn set_field(&self, frame: &mut Frame<'_>, place: u64, value: U256) -> Result<()> {
-        frame.store(THINGS_ADDRESS, self.slot_of(place), value)
+    fn set_field(&self, frame: &mut Frame<'_>, index: u64, value: U256) -> Result<()> {
+        frame.store(THINGS_ADDRESS, self.slot_of(index), value)
     }
 
-    /// Time of the value that last fired a threshold, or armed it again, unix ms.
+    /// Returns the time of the value that last fired or re-armed a threshold trigger, in Unix milliseconds.
     pub(super) fn crossed_ms(&self, frame: &mut Frame<'_>) -> Result<u64> {
         Ok(FIRED_TIME.get_u64(self.field(frame, 11)?))
     }
@@ -215,9 +215,9 @@ impl Trigger {
         IThings::TriggerKind::try_from(KIND.get(self.head).byte(0)).unwrap_or(IThings::TriggerKind::__Invalid)
     }
 
-    /// The least whose word wakes it.
-    pub(super) fn least(&self) -> Voucher {
-        Voucher::try_from(LEAST.get(self.head).byte(0)).unwrap_or(Voucher::None)
+    /// Returns the minimum trust level of the observations that the trigger evaluates.
+    pub(super) fn minimum(&self) -> TrustLevel {
+        TrustLevel::try_from(MIN_TRUST_LEVEL.get(self.head).byte(0)).unwrap_or(TrustLevel::None)
     }
 
     pub(super) fn comparison(&self) -> IThings::Comparison {
@@ -228,19 +228,21 @@ impl Trigger {
         i8::from_be_bytes([EXPONENT.get(self.head).byte(0)])
     }
 
-    /// A trigger on a fleet sleeps and ends as a whole. What was queued before it fell asleep runs if it can be paid.
-    pub(in crate::things) fn state(&self) -> State {
-        match (State::of(self.head), self.instance.map(|instance| State::of(instance.head))) {
-            (State::Asleep, Some(State::Queued)) => State::Queued,
-            (State::Armed, Some(of_instance)) => of_instance,
+    /// Returns the effective state. A fleet trigger is suspended or ended as a whole, but actions that were queued
+    /// before a suspension still run if they can be paid for.
+    pub(in crate::things) fn state(&self) -> TriggerState {
+        match (TriggerState::from_head(self.head), self.instance.map(|instance| TriggerState::from_head(instance.head)))
+        {
+            (TriggerState::Suspended, Some(TriggerState::Queued)) => TriggerState::Queued,
+            (TriggerState::Armed, Some(of_instance)) => of_instance,
             (whole, _) => whole,
         }
     }
 
-    pub(in crate::things) fn set_state(&mut self, frame: &mut Frame<'_>, state: State) -> Result<()> {
+    pub(in crate::things) fn set_state(&mut self, frame: &mut Frame<'_>, state: TriggerState) -> Result<()> {
         if let Some(instance) = &mut self.instance {
-            let is_of_whole = matches!(state, State::Asleep | State::Done);
-            instance.head = STATE.set_u64(instance.head, if is_of_whole { State::Armed } else { state } as u64);
+            let is_of_whole = matches!(state, TriggerState::Suspended | TriggerState::Done);
+            instance.head = STATE.set_u64(instance.head, if is_of_whole { TriggerState::Armed } else { state } as u64);
             frame.store(THINGS_ADDRESS, instance.slot, instance.head)?;
             if !is_of_whole {
                 return Ok(());
@@ -258,7 +260,7 @@ impl Trigger {
         Ok(self.field(frame, 2)?.into())
     }
 
-    /// The generations that it watches: of the thing, and of the other one.
+    /// Returns the watched generations of the thing and of the other thing.
     pub(super) fn generations(&self, frame: &mut Frame<'_>) -> Result<(u64, u64)> {
         let word = self.field(frame, 9)?;
         Ok((GENERATION.get_u64(word), OTHER_GENERATION.get_u64(word)))
@@ -276,8 +278,8 @@ impl Trigger {
         self.field(frame, 6)
     }
 
-    /// Radius (metres), maximal age (seconds), interval (seconds).
-    pub(super) fn reach(&self, frame: &mut Frame<'_>) -> Result<(u64, u64, u64)> {
+    /// Returns the radius in meters, the maximum age in seconds and the interval in seconds.
+    pub(super) fn bounds(&self, frame: &mut Frame<'_>) -> Result<(u64, u64, u64)> {
         let times = self.field(frame, 7)?;
         Ok((RADIUS.get_u64(times), MAX_AGE.get_u64(times), INTERVAL.get_u64(times)))
     }
@@ -298,7 +300,7 @@ impl Trigger {
         self.set_field(frame, 9, SCHEDULED.set_u64(word, time))
     }
 
-    /// Highest price of gas at which the action runs, wei.
+    /// Returns the maximum gas price of the action in wei.
     pub(in crate::things) fn max_fee(&self, frame: &mut Frame<'_>) -> Result<U256> {
         Ok(MAX_FEE.get(self.field(frame, 8)?))
     }
@@ -328,20 +330,20 @@ impl Trigger {
         self.set_field(frame, 9, LAST_FIRING.set_u64(word, now))
     }
 
-    /// Whether it has fired as often as it was to.
+    /// Returns whether the trigger has reached its last firing.
     pub(super) fn is_over(&self, frame: &mut Frame<'_>) -> Result<bool> {
         let word = self.field(frame, 8)?;
-        let most = MAX_FIRINGS.get_u64(word);
+        let max_firings = MAX_FIRINGS.get_u64(word);
         let once = self.kind() == IThings::TriggerKind::AtTime;
-        Ok(once || (most != 0 && FIRINGS.get_u64(word) >= most))
+        Ok(once || (max_firings != 0 && FIRINGS.get_u64(word) >= max_firings))
     }
 
-    /// Whether it may fire again without going back first.
+    /// Returns whether the trigger is re-armed immediately, without hysteresis.
     pub(super) fn rearms_at_once(&self) -> bool {
         !matches!(self.kind(), IThings::TriggerKind::Threshold | IThings::TriggerKind::Colocated)
     }
 
-    /// The first time after `now` at which a timed trigger is due; the very first one may be past.
+    /// Returns the next time at which a timed trigger is due. Only the first firing can lie in the past.
     pub(super) fn next_time(&self, frame: &mut Frame<'_>, now: u64) -> Result<Option<u64>> {
         let times = self.field(frame, 7)?;
         let (first, interval) = (FIRST_TIME.get_u64(times), INTERVAL.get_u64(times));
@@ -367,13 +369,13 @@ impl Trigger {
         self.set_field(frame, 13, word(cause.things.1))
     }
 
-    /// When both things said what it fired on last, unix ms; 0: it has not fired.
+    /// Returns the report times of the encounter that last fired the trigger, in Unix milliseconds, or zeros.
     pub(super) fn met_ms(&self, frame: &mut Frame<'_>) -> Result<(u64, u64)> {
         let word = self.field(frame, 11)?;
         Ok((MET.get_u64(word), OTHER_MET.get_u64(word)))
     }
 
-    /// What it fired on last.
+    /// Returns the cause of the last firing.
     pub(super) fn cause(&self, frame: &mut Frame<'_>) -> Result<Cause> {
         let number = I256::from_raw(self.field(frame, 10)?);
         let word = self.field(frame, 11)?;
@@ -386,10 +388,10 @@ impl Trigger {
         })
     }
 
-    /// As it was given to `watch`.
+    /// Returns the arguments that the trigger was created with.
     pub(super) fn to_abi(self, frame: &mut Frame<'_>) -> Result<IThings::Trigger> {
         let (model, property) = self.model_and_property(frame)?;
-        let (radius, max_age, interval) = self.reach(frame)?;
+        let (radius, max_age, interval) = self.bounds(frame)?;
         let (times, action) = (self.field(frame, 7)?, self.field(frame, 8)?);
         Ok(IThings::Trigger {
             kind: self.kind(),
@@ -401,7 +403,7 @@ impl Trigger {
             threshold: self.threshold(frame)?,
             exponent: self.exponent(),
             hysteresis: self.hysteresis(frame)?,
-            radiusMetres: u32::try_from(radius).unwrap_or_default(),
+            radiusMeters: u32::try_from(radius).unwrap_or_default(),
             maxAge: max_age,
             firstTime: FIRST_TIME.get_u64(times),
             interval,

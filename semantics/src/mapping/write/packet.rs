@@ -1,32 +1,35 @@
-//! Binary payloads: layouts without conditions, repetitions and computed places can be written.
+//! Encodes binary payloads. Only layouts that consist of fields with constant offsets and sizes are supported.
 use super::super::Mapping;
 use crate::{
-    binary::{BitOrder, Endian, Field, Item, Kind, Layout, Size, put},
+    binary::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, put},
     error::Error,
     expression::Expression,
     limits::PAYLOAD_BYTES_MAX,
-    meter::{Counter, Work},
+    meter::{Work, WorkCounter},
     number::{Rational, Rounding},
-    reading::Reading,
+    raw_value::RawValue,
 };
 use num_bigint::{BigInt, Sign};
 use std::collections::BTreeMap;
 
 pub(super) fn write(
     mapping: &Mapping,
-    values: &BTreeMap<String, Reading>,
+    values: &BTreeMap<String, RawValue>,
     work: &mut Work<'_>,
 ) -> Result<Vec<u8>, Error> {
     let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
     let start = usize::from(layout.port).saturating_mul(8);
-    let mut writer = Writer { layout, start, at: start, payload: vec![0; usize::from(layout.port)] };
-    if let (true, Some(Reading::Number(port))) = (layout.port, values.get("port")) {
+    let mut writer = PacketWriter { layout, start, at: start, payload: vec![0; usize::from(layout.port)] };
+    if let (true, Some(RawValue::Number(port))) = (layout.port, values.get("port")) {
         put(&mut writer.payload, 0, 8, layout.order, Endian::Big, &port.to_scaled(0, Rounding::Exact)?);
     }
     for (position, item) in layout.items.iter().enumerate() {
         work.step()?;
-        let Item::Field(field) = item else {
-            return Err(Error::mapping(format!("/layout/{position}"), "layouts of fields alone can be written"));
+        let LayoutItem::Field(field) = item else {
+            return Err(Error::mapping(
+                format!("/layout/{position}"),
+                "only layouts that consist of plain fields can be encoded",
+            ));
         };
         writer.field(field, values, &format!("/layout/{position}"))?;
     }
@@ -37,37 +40,37 @@ pub(super) fn write(
     Ok(writer.payload)
 }
 
-struct Writer<'a> {
+struct PacketWriter<'a> {
     layout: &'a Layout,
     start: usize,
     at: usize,
     payload: Vec<u8>,
 }
 
-impl Writer<'_> {
-    fn field(&mut self, field: &Field, values: &BTreeMap<String, Reading>, at: &str) -> Result<(), Error> {
+impl PacketWriter<'_> {
+    fn field(&mut self, field: &Field, values: &BTreeMap<String, RawValue>, at: &str) -> Result<(), Error> {
         if let Some(offset) = &field.offset {
-            let offset =
-                constant(offset).ok_or_else(|| Error::mapping(at, "an offset from the front can be written"))?;
+            let offset = constant(offset)
+                .ok_or_else(|| Error::mapping(at, "encoding requires a constant, non-negative offset"))?;
             self.at = offset.saturating_mul(8).saturating_add(field.bit).saturating_add(self.start);
         }
         let size = match &field.size {
-            Size::Bits(bits) => *bits,
-            Size::Bytes(bytes) => constant(bytes)
-                .ok_or_else(|| Error::mapping(at, "a field of fixed size can be written"))?
+            FieldSize::Bits(bits) => *bits,
+            FieldSize::Bytes(bytes) => constant(bytes)
+                .ok_or_else(|| Error::mapping(at, "encoding requires a constant field size"))?
                 .saturating_mul(8),
-            Size::Rest => return Err(Error::mapping(at, "a field of fixed size can be written")),
+            FieldSize::Rest => return Err(Error::mapping(at, "encoding requires a constant field size")),
         };
-        // Before anything is made so long: a mapping may name any place and any size.
+        // Check before allocating, because a mapping may specify any offset and size.
         if self.at.saturating_add(size).div_ceil(8) > PAYLOAD_BYTES_MAX {
             return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
         }
         let raw = match field.name.as_ref().and_then(|name| values.get(name)) {
-            Some(reading) => encode(field, reading, size, at)?,
+            Some(raw_value) => encode(field, raw_value, size, at)?,
             None => BigInt::ZERO,
         };
         let order: BitOrder = self.layout.order;
-        let byte_string = matches!(field.kind, Kind::Text | Kind::Hex | Kind::Bytes);
+        let byte_string = matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes);
         let endian = if byte_string { Endian::Big } else { field.endian };
         put(&mut self.payload, self.at, size, order, endian, &raw);
         self.at = self.at.saturating_add(size);
@@ -75,13 +78,15 @@ impl Writer<'_> {
     }
 }
 
-/// The unsigned number whose bits are the field.
-fn encode(field: &Field, reading: &Reading, size: usize, at: &str) -> Result<BigInt, Error> {
-    if matches!(field.kind, Kind::Text | Kind::Hex | Kind::Bytes) {
-        let mut bytes = match (field.kind, reading) {
-            (Kind::Hex, Reading::Text(text)) => alloy_primitives::hex::decode(text).map_err(|_| Error::NoValue)?,
-            (_, Reading::Text(text)) => text.clone().into_bytes(),
-            (_, Reading::Bytes(bytes)) => bytes.clone(),
+/// Returns the bits of a field as an unsigned integer.
+fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<BigInt, Error> {
+    if matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes) {
+        let mut bytes = match (field.kind, raw_value) {
+            (FieldKind::Hex, RawValue::Text(text)) => {
+                alloy_primitives::hex::decode(text).map_err(|_| Error::NoValue)?
+            }
+            (_, RawValue::Text(text)) => text.clone().into_bytes(),
+            (_, RawValue::Bytes(bytes)) => bytes.clone(),
             _ => return Err(Error::NoValue),
         };
         if bytes.len() > size / 8 {
@@ -90,7 +95,7 @@ fn encode(field: &Field, reading: &Reading, size: usize, at: &str) -> Result<Big
         bytes.resize(size / 8, 0);
         return Ok(BigInt::from_bytes_be(Sign::Plus, &bytes));
     }
-    let mut number = reading.number().ok_or(Error::NoValue)?;
+    let mut number = raw_value.number().ok_or(Error::NoValue)?;
     if let Some(add) = &field.add {
         number = number.subtract(add)?;
     }
@@ -106,22 +111,22 @@ fn encode(field: &Field, reading: &Reading, size: usize, at: &str) -> Result<Big
     let half = BigInt::from(1) << width.saturating_sub(1);
     let magnitude = if negative { -&integer } else { integer.clone() };
     let (fits, raw) = match field.kind {
-        Kind::Signed => (
+        FieldKind::Signed => (
             magnitude < half || (negative && magnitude == half),
             if negative { (&half << 1u32) - &magnitude } else { magnitude },
         ),
-        Kind::SignMagnitude => (magnitude < half, if negative { &half + &magnitude } else { magnitude }),
-        Kind::Decimal { signed } => {
+        FieldKind::SignMagnitude => (magnitude < half, if negative { &half + &magnitude } else { magnitude }),
+        FieldKind::Decimal { signed } => {
             let raw = BigInt::parse_bytes(magnitude.to_string().as_bytes(), 16).unwrap_or_default();
-            // A minus takes the place of the highest digit, or its highest bit.
+            // The minus sign occupies the top digit, or the top bit in a signed field.
             let (mark, bits) = if signed { (1u32, 1) } else { (0xf, 4) };
-            let left = if negative || signed { width.saturating_sub(bits) } else { width };
+            let digit_bits = if negative || signed { width.saturating_sub(bits) } else { width };
             let minus = BigInt::from(if negative { mark } else { 0 }) << width.saturating_sub(bits);
-            (raw.bits() <= left, raw + minus)
+            (raw.bits() <= digit_bits, raw + minus)
         }
-        Kind::Unsigned | Kind::Bool => (!negative && magnitude.bits() <= width, magnitude),
-        Kind::Float => return Err(Error::mapping(at, "a float is read, not written")),
-        Kind::Text | Kind::Hex | Kind::Bytes => (false, magnitude),
+        FieldKind::Unsigned | FieldKind::Bool => (!negative && magnitude.bits() <= width, magnitude),
+        FieldKind::Float => return Err(Error::mapping(at, "cannot encode a float field")),
+        FieldKind::Text | FieldKind::Hex | FieldKind::Bytes => (false, magnitude),
     };
     if !fits {
         return Err(Error::limit("bits of a field", size));
@@ -129,9 +134,9 @@ fn encode(field: &Field, reading: &Reading, size: usize, at: &str) -> Result<Big
     Ok(raw << field.shift)
 }
 
-/// The value of an expression without names.
+/// Evaluates a constant expression.
 fn constant(expression: &Expression) -> Option<usize> {
-    let mut counter = Counter::default();
+    let mut counter = WorkCounter::default();
     let names: Vec<Option<Rational>> = vec![None; expression.names().len()];
     let value = expression.evaluate(&names, &mut Work::new(&mut counter)).ok()??;
     usize::try_from(value.to_scaled(0, Rounding::Exact).ok()?).ok()

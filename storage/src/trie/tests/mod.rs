@@ -1,12 +1,12 @@
-//! What all tests of the trie share: nodes in memory, and the oracle.
+//! Shared fixtures for the trie tests: an in-memory node store and a reference implementation.
+mod corruption;
 mod cost;
-mod damage;
 mod parts;
 mod random;
 mod speed;
 mod vectors;
 
-use super::{EMPTY_ROOT_HASH, Nibbles, NodeChange, NodeChanges, NodeReader, node::Node, update_trie};
+use super::{EMPTY_ROOT_HASH, Nibbles, NodeChange, NodeChanges, NodeReader, node::TrieNode, update_trie};
 use crate::StorageError;
 use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_trie::HashBuilder;
@@ -15,7 +15,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-/// One trie's records in memory, counting reads.
+/// An in-memory store for one trie that counts reads.
 #[derive(Default)]
 struct MemoryNodes {
     records: BTreeMap<Nibbles, Bytes>,
@@ -30,7 +30,7 @@ impl NodeReader for MemoryNodes {
 }
 
 impl MemoryNodes {
-    /// Checks on the way that the changes are in order, do change something, and know what they replace.
+    /// Applies changes, asserting that they are sorted, effective, and report the correct previous nodes.
     fn apply(&mut self, changes: NodeChanges) {
         let mut last = None;
         for NodeChange { path, before, after, inner_hash } in changes.into_changes() {
@@ -43,7 +43,7 @@ impl MemoryNodes {
                 Some(rlp) => self.records.insert(path, rlp),
                 None => self.records.remove(&path),
             };
-            assert_eq!(replaced, before, "{path:?} was something else");
+            assert_eq!(replaced, before, "wrong previous node at {path:?}");
         }
     }
 
@@ -52,25 +52,25 @@ impl MemoryNodes {
     }
 }
 
-/// Whether it is a branch or an extension.
+/// Returns whether the node is a branch or an extension.
 fn is_inner(path: &Nibbles, rlp: &[u8]) -> bool {
-    !matches!(Node::decode(rlp, path.len()), Ok(Node::Leaf { .. }))
+    !matches!(TrieNode::decode(rlp, path.len()), Ok(TrieNode::Leaf { .. }))
 }
 
-/// A change as [`update_trie`] takes it.
+/// A change in the form that [`update_trie`] accepts.
 type Change = (B256, Option<Vec<u8>>);
 
-/// A trie from nothing.
+/// Builds a trie from scratch.
 fn build(leaves: &BTreeMap<B256, Vec<u8>>) -> (B256, MemoryNodes) {
     let changes: Vec<Change> = leaves.iter().map(|(key, value)| (*key, Some(value.clone()))).collect();
     let mut nodes = MemoryNodes::default();
     let (root, records) = update_trie(&nodes, None, EMPTY_ROOT_HASH, &changes).unwrap();
-    assert_eq!(nodes.take_reads(), 0, "building from nothing reads nothing");
+    assert_eq!(nodes.take_reads(), 0, "building from scratch must not read any node");
     nodes.apply(records);
     (root, nodes)
 }
 
-/// The root as alloy computes it from all leaves.
+/// Computes the root of all leaves with alloy's reference implementation.
 fn oracle_root(leaves: &BTreeMap<B256, Vec<u8>>) -> B256 {
     let mut builder = HashBuilder::default();
     for (key, value) in leaves {

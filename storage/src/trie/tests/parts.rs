@@ -1,4 +1,4 @@
-//! A trie that is taken in parts, each proved by the root.
+//! Tests of transferring a trie in verifiable parts.
 use super::{build, random::key};
 use crate::{
     StorageError,
@@ -8,12 +8,12 @@ use alloy_primitives::{B256, Bytes};
 use proptest::{collection::btree_map, prelude::*};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Leaves of a part here.
+/// The maximum number of leaves per part in these tests.
 const LEAVES_MAX: usize = 2;
 
 type Leaves = BTreeMap<B256, Vec<u8>>;
 
-/// Long values: what has a place of its own is never inside its parent then.
+/// Generates leaves whose values are too large to be embedded in a parent node.
 fn leaves() -> impl Strategy<Value = Leaves> {
     btree_map(key(), prop::collection::vec(1u8.., 40..50), 1..24)
 }
@@ -23,8 +23,8 @@ fn below(leaves: &Leaves, path: &Nibbles) -> Vec<(B256, Vec<u8>)> {
     leaves.iter().filter(|(key, _)| is_below(key)).map(|(key, value)| (*key, value.clone())).collect()
 }
 
-/// Paths with few leaves each, which have all of them together.
-fn cut(leaves: &Leaves, path: Nibbles, paths: &mut Vec<Nibbles>) {
+/// Splits the leaves below `path` into paths with at most `LEAVES_MAX` leaves each.
+fn split(leaves: &Leaves, path: Nibbles, paths: &mut Vec<Nibbles>) {
     match below(leaves, &path).len() {
         0 => {}
         1..=LEAVES_MAX => paths.push(path),
@@ -32,32 +32,32 @@ fn cut(leaves: &Leaves, path: Nibbles, paths: &mut Vec<Nibbles>) {
             for nibble in 0..16 {
                 let mut child = path;
                 child.push(nibble);
-                cut(leaves, child, paths);
+                split(leaves, child, paths);
             }
         }
     }
 }
 
-fn is_refused(root: B256, path: &Nibbles, proof: &[Bytes], leaves: &[(B256, Vec<u8>)]) -> bool {
-    matches!(check_part(root, path, proof, leaves), Err(StorageError::Unproved { .. }))
+fn is_rejected(root: B256, path: &Nibbles, proof: &[Bytes], leaves: &[(B256, Vec<u8>)]) -> bool {
+    matches!(check_part(root, path, proof, leaves), Err(StorageError::InvalidSnapshot { .. }))
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn parts_make_the_whole_trie_and_tell_what_is_missing(leaves in leaves()) {
+    fn parts_rebuild_the_trie_and_track_missing_subtries(leaves in leaves()) {
         let (root, nodes) = build(&leaves);
         let mut paths = Vec::new();
-        cut(&leaves, Nibbles::new(), &mut paths);
+        split(&leaves, Nibbles::new(), &mut paths);
         let mut missing = BTreeSet::from([Nibbles::new()]);
         let mut found = BTreeMap::new();
         for path in paths.iter().rev() {
             let proof = prove_part(&nodes, None, root, path).unwrap();
             let part = check_part(root, path, &proof, &below(&leaves, path)).unwrap();
-            let place = missing.iter().find(|place| part.at.starts_with(place)).copied().unwrap();
-            missing.remove(&place);
-            missing.extend(part.beside.iter().filter(|beside| beside.len() > place.len()).copied());
+            let gap = missing.iter().find(|gap| part.path.starts_with(gap)).copied().unwrap();
+            missing.remove(&gap);
+            missing.extend(part.siblings.iter().filter(|sibling| sibling.len() > gap.len()).copied());
             found.extend(part.nodes);
         }
         prop_assert_eq!(missing, BTreeSet::new());
@@ -65,11 +65,11 @@ proptest! {
     }
 
     #[test]
-    fn a_part_with_a_leaf_too_few_too_many_or_changed_is_refused(leaves in leaves(), which in any::<usize>()) {
+    fn rejects_part_with_missing_duplicate_or_modified_leaf(leaves in leaves(), choice in any::<usize>()) {
         let (root, nodes) = build(&leaves);
         let mut paths = Vec::new();
-        cut(&leaves, Nibbles::new(), &mut paths);
-        let path = &paths[which % paths.len()];
+        split(&leaves, Nibbles::new(), &mut paths);
+        let path = &paths[choice % paths.len()];
         let proof = prove_part(&nodes, None, root, path).unwrap();
         let good = below(&leaves, path);
         prop_assert!(check_part(root, path, &proof, &good).is_ok());
@@ -78,20 +78,20 @@ proptest! {
             fewer.remove(index);
             changed[index].1[0] ^= 1;
             twice.insert(index, good[index].clone());
-            prop_assert!([fewer, changed, twice].iter().all(|leaves| is_refused(root, path, &proof, leaves)));
+            prop_assert!([fewer, changed, twice].iter().all(|leaves| is_rejected(root, path, &proof, leaves)));
         }
-        prop_assert!(is_refused(B256::ZERO, path, &proof, &good));
+        prop_assert!(is_rejected(B256::ZERO, path, &proof, &good));
         if !proof.is_empty() {
-            prop_assert!(is_refused(root, path, &proof[1..], &good));
-            prop_assert!(is_refused(root, path, &proof[..proof.len() - 1], &good));
+            prop_assert!(is_rejected(root, path, &proof[1..], &good));
+            prop_assert!(is_rejected(root, path, &proof[..proof.len() - 1], &good));
         }
     }
 }
 
 #[test]
-fn an_empty_trie_is_one_empty_part() {
+fn empty_trie_is_one_empty_part() {
     let (root, nodes) = build(&Leaves::new());
     assert_eq!(prove_part(&nodes, None, root, &Nibbles::new()).unwrap(), Vec::<Bytes>::new());
     assert_eq!(check_part(root, &Nibbles::new(), &[], &[]).unwrap().nodes, []);
-    assert!(is_refused(root, &Nibbles::new(), &[], &[(B256::ZERO, vec![1])]));
+    assert!(is_rejected(root, &Nibbles::new(), &[], &[(B256::ZERO, vec![1])]));
 }

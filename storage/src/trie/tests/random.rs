@@ -1,4 +1,4 @@
-//! Random batches against alloy's hash builder and against a build from nothing.
+//! Property tests that compare random batches with alloy's hash builder and with a trie built from scratch.
 use super::{Change, MemoryNodes, build, oracle_root};
 use crate::trie::{
     EMPTY_ROOT_HASH, LeafChange, Nibbles, WalkedTrie, leaves_from, prove, update_leaves, update_trie,
@@ -9,8 +9,8 @@ use alloy_trie::proof::verify_proof;
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use std::collections::BTreeMap;
 
-/// Keys that share long and short prefixes: forks at the top, in the middle and in the last nibbles, where leaves with
-/// short values embed.
+/// Generates keys with long and short shared prefixes. They branch at the top, in the middle, and in the last nibbles,
+/// where leaves with short values are embedded.
 pub(super) fn key() -> impl Strategy<Value = B256> {
     let positions = vec![0, 1, 2, 3, 31, 32, 60, 61, 62, 63];
     vec((select(positions), select(vec![0u8, 1, 2, 15])), 0..5).prop_map(|forks| {
@@ -26,10 +26,10 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![vec(1u8.., 1..2), vec(any::<u8>(), 1..6), vec(any::<u8>(), 28..40), vec(any::<u8>(), 60..120)]
 }
 
-/// Changes by key, and by position among the keys that are there.
+/// Changes by key, and changes by index into the existing keys.
 type Batch = (BTreeMap<B256, Option<Vec<u8>>>, Vec<(usize, Option<Vec<u8>>)>);
 
-/// A batch: some keys of its own, and some that are there already (chosen by index).
+/// Generates a batch with new keys and existing keys.
 fn batch() -> impl Strategy<Value = Batch> {
     let fresh = proptest::collection::btree_map(key(), option::weighted(0.8, value()), 0..12);
     (fresh, vec((any::<usize>(), option::weighted(0.3, value())), 0..12))
@@ -50,7 +50,7 @@ fn check_against_build(root: B256, nodes: &MemoryNodes, leaves: &BTreeMap<B256, 
     let expected = WalkedTrie { leaves: leaves.len() as u64, stored_nodes: nodes.records.len() as u64 };
     assert_eq!(walked.unwrap(), expected);
 
-    // From every key on, and from one past it.
+    // List ranges that start at each key and just after it.
     for first in leaves.keys().flat_map(|key| [*key, B256::from(U256::from_be_bytes(key.0).wrapping_add(U256::ONE))]) {
         let expected: Vec<_> = leaves.range(first..).take(3).map(|(key, value)| (*key, value.clone())).collect();
         assert_eq!(leaves_from(nodes, None, root, first, 3).unwrap(), expected);
@@ -61,7 +61,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn batches_leave_exactly_the_nodes_of_a_build_from_nothing(batches in vec(batch(), 1..6)) {
+    fn incremental_updates_match_a_build_from_scratch(batches in vec(batch(), 1..6)) {
         let mut leaves = BTreeMap::new();
         let (mut root, mut nodes) = (EMPTY_ROOT_HASH, MemoryNodes::default());
         for (mut changes, existing) in batches {
@@ -81,12 +81,12 @@ proptest! {
             root = new_root;
             check_against_build(root, &nodes, &leaves);
             let (again, records) = update_trie(&nodes, None, root, &changes).unwrap();
-            prop_assert!(again == root && records.is_empty(), "the same batch again changes nothing");
+            prop_assert!(again == root && records.is_empty(), "reapplying a batch must change nothing");
         }
     }
 
     #[test]
-    fn a_batch_does_the_same_whether_what_was_before_is_known_or_not_or_wrong(
+    fn previous_values_do_not_affect_the_result(
         leaves in proptest::collection::btree_map(key(), value(), 0..30),
         batch in batch(),
         wrong in value(),
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn keys_of_any_length_update_like_a_build_from_nothing(batches in vec(
+    fn variable_length_keys_match_a_build_from_scratch(batches in vec(
         proptest::collection::btree_map(vec(select(vec![0u8, 1, 15]), 0..6), option::weighted(0.6, value()), 0..12),
         1..5,
     )) {
@@ -159,7 +159,7 @@ proptest! {
 }
 
 #[test]
-fn a_batch_large_enough_for_threads_equals_the_same_changes_one_by_one() {
+fn parallel_batch_matches_sequential_updates() {
     let key = |index: u32| keccak256(index.to_be_bytes());
     let mut leaves: BTreeMap<_, _> = (0..3_000).map(|index| (key(index), vec![index as u8 | 1; 40])).collect();
     let (mut root, mut nodes) = build(&leaves);

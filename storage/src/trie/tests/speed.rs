@@ -1,5 +1,5 @@
-//! Time of batches, printed for a look by hand: the work is mostly hashing, so a debug build with optimised
-//! dependencies already shows the order of magnitude.
+//! Prints batch timings for manual inspection. The work is mostly hashing, so a debug build with optimized dependencies
+//! already shows the order of magnitude.
 use crate::{
     StorageError,
     trie::{EMPTY_ROOT_HASH, Nibbles, NodeReader, update_trie},
@@ -10,10 +10,10 @@ use alloy_primitives::{
 };
 use std::{collections::BTreeMap, fs, time::Instant};
 
-/// Leaves that a batch replaces, deletes or adds.
+/// The number of leaves that a batch replaces, deletes or adds.
 const TOUCHED: u64 = 10_000;
 
-/// Quicker than any real store, so that what is measured is the trie.
+/// A node store that is faster than any real one, so that the timings reflect the trie.
 #[derive(Default)]
 struct HashedNodes(HashMap<Nibbles, Bytes, DefaultHashBuilder>);
 
@@ -23,7 +23,7 @@ impl NodeReader for HashedNodes {
     }
 }
 
-/// Nanoseconds that this thread spent on a core; the wall clock's where the system does not tell.
+/// Returns this thread's CPU time in nanoseconds, or the wall-clock time if the system does not report it.
 fn cpu_ns(started: &Instant) -> u128 {
     let scheduled = fs::read_to_string("/proc/thread-self/schedstat").ok();
     let on_core = scheduled.and_then(|fields| fields.split(' ').next()?.parse().ok());
@@ -63,18 +63,18 @@ fn measure(count: u64) {
     }
 }
 
-/// On one thread, whose time on a core can be told from what else the machine does.
-fn measure_alone(count: u64) {
+/// Measures on a single thread, whose CPU time is independent of other load on the machine.
+fn measure_single_threaded(count: u64) {
     println!("{TOUCHED} leaves of {count}");
     rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap().install(|| measure(count));
 }
 
 #[test]
 fn slow_trie_batch_of_10_000_against_10_000_leaves() {
-    measure_alone(10_000);
+    measure_single_threaded(10_000);
 }
 
 #[test]
 fn slow_trie_batch_of_10_000_against_1_000_000_leaves() {
-    measure_alone(1_000_000);
+    measure_single_threaded(1_000_000);
 }

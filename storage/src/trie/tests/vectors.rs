@@ -1,10 +1,10 @@
-//! Known roots, from Ethereum's trie tests and from chains.
+//! Test vectors with known roots, from Ethereum's trie tests and from real chains.
 use super::MemoryNodes;
 use crate::trie::{EMPTY_ROOT_HASH, Nibbles, prove, update_trie, update_trie_by_path};
 use alloy_primitives::{Address, B256, U256, address, b256, keccak256};
 use alloy_trie::{KECCAK_EMPTY, TrieAccount};
 
-/// Applies entries one after the other, as the tests of Ethereum list them.
+/// Applies the entries one at a time, in the order of Ethereum's tests, and returns the root.
 fn root_of(entries: &[(&[u8], Option<&[u8]>)]) -> B256 {
     let (mut root, mut nodes) = (EMPTY_ROOT_HASH, MemoryNodes::default());
     for (key, value) in entries {
@@ -17,7 +17,7 @@ fn root_of(entries: &[(&[u8], Option<&[u8]>)]) -> B256 {
 }
 
 #[test]
-fn keys_that_begin_other_keys() {
+fn keys_that_are_prefixes_of_other_keys() {
     let puppy = b256!("5991bb8c6514148a29db676a14ac506cd2cd5775ace63c30a4fe457715e9ac84");
     let entries: [(&[u8], Option<&[u8]>); 4] =
         [(b"do", Some(b"verb")), (b"horse", Some(b"stallion")), (b"doge", Some(b"coin")), (b"dog", Some(b"puppy"))];
@@ -40,7 +40,7 @@ fn keys_that_begin_other_keys() {
 }
 
 #[test]
-fn a_single_short_key() {
+fn single_short_key() {
     let entries: [(&[u8], Option<&[u8]>); 1] = [(b"A", Some(b"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"))];
     assert_eq!(root_of(&entries), b256!("d23786fb4a010da3ce639d66d5e904a11dbc02746d1ce25029e53290cabf28ab"));
 }
@@ -63,7 +63,7 @@ fn hashed_keys_with_deletions() {
 }
 
 #[test]
-fn five_accounts_of_a_state() {
+fn state_with_five_accounts() {
     let account = |address, nonce, balance, storage_root, code_hash| {
         let account = TrieAccount { nonce, balance: U256::from(balance), storage_root, code_hash };
         (keccak256::<Address>(address), Some(alloy_rlp::encode(account)))
@@ -83,7 +83,7 @@ fn five_accounts_of_a_state() {
 }
 
 #[test]
-fn an_empty_trie_has_the_empty_root_and_an_empty_proof() {
+fn empty_trie_has_empty_root_and_proof() {
     let nodes = MemoryNodes::default();
     let (root, records) = update_trie(&nodes, None, EMPTY_ROOT_HASH, &[(B256::ZERO, None)]).unwrap();
     assert_eq!((root, records.len()), (EMPTY_ROOT_HASH, 0));

@@ -5,7 +5,7 @@ import {IThings} from "pervade/IThings.sol";
 import {Thermometer} from "pervade/examples/Thermometer.sol";
 import {PervadeTest} from "pervade/test/PervadeTest.sol";
 
-/// A contract that asks a thing, tested without one.
+/// Tests a contract that reads a thing, with a mock instead of the thing.
 contract ThermometerTest is PervadeTest {
     Thermometer private thermometer;
 
@@ -14,15 +14,15 @@ contract ThermometerTest is PervadeTest {
         thermometer = new Thermometer("urn:example:sensor");
     }
 
-    function test_anAnswerArrives() external {
+    function test_ReceivesResult() external {
         uint256 requestId = thermometer.ask();
-        require(things.answer(requestId, "21.5"), "the callback reverted");
+        require(things.respond(requestId, "21.5"), "the callback reverted");
         require(keccak256(bytes(thermometer.reading())) == keccak256("21.5"), "reading");
         (IThings.Status status,,) = things.statusOf(requestId);
         require(status == IThings.Status.Fulfilled, "status");
     }
 
-    function test_aFailureArrives() external {
+    function test_ReceivesFailure() external {
         require(things.fail(thermometer.ask(), 2), "the callback reverted");
         require(thermometer.failure() == 2, "failure");
     }

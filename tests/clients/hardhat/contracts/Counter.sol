@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.20;
 
-/// Counts.
+/// A counter for deployment tests.
 contract Counter {
     uint256 public count;
 

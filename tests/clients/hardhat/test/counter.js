@@ -1,4 +1,4 @@
-// `hardhat test` on a running node.
+// Runs with `hardhat test` against a running node.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { network } from 'hardhat';

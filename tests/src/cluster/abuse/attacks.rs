@@ -1,35 +1,37 @@
-//! What clients do who mean harm, in a table.
-use super::socket::{Conduct, ENDLESS, Then, frame, frame_head, head, post, returns_zeros, upgrade};
+//! The list of attacks by RPC clients.
+use super::socket::{
+    AfterMessage, INFINITE_LOOP, SocketBehavior, frame, frame_head, head, post, returns_zeros, upgrade,
+};
 use crate::harness::{DEV_CHAIN_ID, Fees, dev_account, sign_transfer};
 use alloy_primitives::{Address, U256};
 use serde_json::{Value, json};
 
-/// Where an attack goes.
+/// The listener that an attack targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Door {
+pub(super) enum Listener {
     /// JSON-RPC over HTTP.
     Http,
     /// JSON-RPC over WebSocket.
     Ws,
-    /// The page of metrics.
+    /// The metrics endpoint.
     Metrics,
 }
 
-/// One kind of abuse.
+/// An attack by RPC clients.
 #[derive(Debug, Clone)]
 pub(super) struct Attack {
     pub(super) name: &'static str,
-    pub(super) door: Door,
-    /// Sockets against each node.
+    pub(super) listener: Listener,
+    /// The number of concurrent sockets, which are divided among the nodes.
     pub(super) sockets: usize,
-    pub(super) conduct: Conduct,
+    pub(super) behavior: SocketBehavior,
 }
 
-/// Whom calls of made-up code go to.
+/// The address at which state overrides install the attacker's code.
 const CALLEE: &str = "0x00000000000000000000000000000000000000cc";
-/// Bytes of a large answer: what the gas of a call pays for.
+/// The size of a large response in bytes, limited by the gas of one call.
 const LARGE_BYTES: u32 = 4_000_000;
-/// Bytes of a large request.
+/// The size of a large request in bytes.
 const REQUEST_BYTES: usize = 5_000_000;
 
 fn call(method: &str, params: Value) -> Value {
@@ -40,35 +42,40 @@ fn batch(count: usize, method: &str, params: &Value) -> Value {
     (0..count).map(|_| call(method, params.clone())).collect()
 }
 
-/// Parameters of a call of this code.
-fn running(code: &str) -> Value {
+/// Returns the `eth_call` parameters that execute `code`.
+fn call_params(code: &str) -> Value {
     json!([{"to": CALLEE, "gas": "0x2faf080"}, "latest", {CALLEE: {"code": code}}])
 }
 
-/// A transaction that no block can have: others of its account are missing before it.
-fn waiting() -> Value {
+/// Returns the parameters of a transaction that is never included because it leaves a nonce gap.
+fn gapped_transaction() -> Value {
     let (_, raw) =
         sign_transfer(&dev_account(9), DEV_CHAIN_ID, 1_000, Address::repeat_byte(9), U256::from(1), Fees::default());
     json!([raw, 60_000])
 }
 
-fn http(name: &'static str, sockets: usize, body: &Value, then: Then, reads: bool) -> Attack {
-    let conduct = Conduct { opening: Vec::new(), message: post(body), then, reads };
-    Attack { name, door: Door::Http, sockets, conduct }
+fn http(name: &'static str, sockets: usize, body: &Value, then: AfterMessage, reads: bool) -> Attack {
+    let behavior = SocketBehavior { opening: Vec::new(), message: post(body), then, reads };
+    Attack { name, listener: Listener::Http, sockets, behavior }
 }
 
-fn ws(name: &'static str, sockets: usize, message: Vec<u8>, then: Then, reads: bool) -> Attack {
-    Attack { name, door: Door::Ws, sockets, conduct: Conduct { opening: upgrade(), message, then, reads } }
+fn ws(name: &'static str, sockets: usize, message: Vec<u8>, then: AfterMessage, reads: bool) -> Attack {
+    Attack {
+        name,
+        listener: Listener::Ws,
+        sockets,
+        behavior: SocketBehavior { opening: upgrade(), message, then, reads },
+    }
 }
 
-fn plain(name: &'static str, door: Door, sockets: usize, message: Vec<u8>, then: Then) -> Attack {
-    Attack { name, door, sockets, conduct: Conduct { opening: Vec::new(), message, then, reads: false } }
+fn raw_tcp(name: &'static str, listener: Listener, sockets: usize, message: Vec<u8>, then: AfterMessage) -> Attack {
+    Attack { name, listener, sockets, behavior: SocketBehavior { opening: Vec::new(), message, then, reads: false } }
 }
 
-/// All of them.
+/// Returns all attacks.
 pub(super) fn attacks() -> Vec<Attack> {
-    use Then::{Drips, Leaves, Repeats, Waits};
-    // What begins like a batch is read to its end.
+    use AfterMessage::{Drips, Idles, Reconnects, Repeats};
+    // The server reads a body that starts like a batch to its end.
     let unfinished = [vec![b'['], vec![b' '; REQUEST_BYTES - 100]].concat();
     let deep = "[".repeat(REQUEST_BYTES / 2) + &"]".repeat(REQUEST_BYTES / 2);
     let accounts: serde_json::Map<_, _> = (0..4_096u64)
@@ -89,74 +96,80 @@ pub(super) fn attacks() -> Vec<Attack> {
     )]);
     let blocks = json!([{"fromBlock": "earliest", "toBlock": "latest"}]);
     vec![
-        plain("idle sockets", Door::Http, 1_500, Vec::new(), Waits),
-        plain("heads that never end", Door::Http, 500, b"POST / HTTP/1.1\r\nx: ".to_vec(), Drips),
-        plain("bodies that never end", Door::Http, 200, [head(REQUEST_BYTES), unfinished.clone()].concat(), Drips),
-        plain("sockets that come and go", Door::Http, 100, Vec::new(), Leaves),
-        plain("idle sockets at the page of metrics", Door::Metrics, 500, Vec::new(), Waits),
-        ws("idle WebSockets", 1_000, Vec::new(), Waits, true),
+        raw_tcp("idle sockets", Listener::Http, 1_500, Vec::new(), Idles),
+        raw_tcp("unterminated headers", Listener::Http, 500, b"POST / HTTP/1.1\r\nx: ".to_vec(), Drips),
+        raw_tcp("unterminated bodies", Listener::Http, 200, [head(REQUEST_BYTES), unfinished.clone()].concat(), Drips),
+        raw_tcp("connection churn", Listener::Http, 100, Vec::new(), Reconnects),
+        raw_tcp("idle sockets on the metrics endpoint", Listener::Metrics, 500, Vec::new(), Idles),
+        ws("idle WebSockets", 1_000, Vec::new(), Idles, true),
         ws(
-            "WebSocket messages that never end",
+            "unterminated WebSocket messages",
             200,
             [frame_head(REQUEST_BYTES), unfinished.clone()].concat(),
-            Waits,
+            Idles,
             true,
         ),
         ws(
-            "WebSockets that ask and never read",
+            "WebSocket requests with unread responses",
             200,
             frame(&call("eth_chainId", json!([])).to_string()),
             Repeats,
             false,
         ),
         ws(
-            "WebSockets that never read large answers",
+            "WebSocket requests with large unread responses",
             100,
-            frame(&call("eth_call", running(&returns_zeros(LARGE_BYTES))).to_string()),
+            frame(&call("eth_call", call_params(&returns_zeros(LARGE_BYTES))).to_string()),
             Repeats,
             false,
         ),
         ws(
-            "subscriptions that nobody reads",
+            "unread subscriptions",
             200,
             frame(&batch(20, "eth_subscribe", &json!(["newPendingTransactions", true])).to_string()),
             Repeats,
             false,
         ),
         http(
-            "large answers that nobody reads",
+            "large unread responses",
             200,
-            &call("eth_call", running(&returns_zeros(LARGE_BYTES))),
+            &call("eth_call", call_params(&returns_zeros(LARGE_BYTES))),
             Repeats,
             false,
         ),
         http(
-            "batches of large answers",
+            "batches of large responses",
             20,
-            &batch(100, "eth_call", &running(&returns_zeros(LARGE_BYTES))),
+            &batch(100, "eth_call", &call_params(&returns_zeros(LARGE_BYTES))),
             Repeats,
             true,
         ),
         http("simulations with large outputs", 20, &call("eth_simulateV1", outputs), Repeats, false),
-        http("logs that nobody reads", 200, &call("eth_getLogs", blocks.clone()), Repeats, false),
-        http("the pool's content", 50, &call("txpool_content", json!([])), Repeats, true),
+        http("unread logs", 200, &call("eth_getLogs", blocks.clone()), Repeats, false),
+        http("transaction pool content", 50, &call("txpool_content", json!([])), Repeats, true),
         http(
-            "waits for a block that never comes",
+            "waiting for a transaction that is never included",
             1_000,
-            &call("eth_sendRawTransactionSync", waiting()),
+            &call("eth_sendRawTransactionSync", gapped_transaction()),
             Repeats,
             true,
         ),
-        http("two batches of endless calls", 2, &batch(1_000, "eth_call", &running(ENDLESS)), Repeats, true),
-        http("endless calls on many connections", 200, &call("eth_call", running(ENDLESS)), Repeats, true),
+        http("two batches of infinite loops", 2, &batch(1_000, "eth_call", &call_params(INFINITE_LOOP)), Repeats, true),
+        http("infinite loops on many connections", 200, &call("eth_call", call_params(INFINITE_LOOP)), Repeats, true),
         http(
-            "estimates of endless calls",
+            "gas estimates of infinite loops",
             50,
-            &call("eth_estimateGas", json!([{"to": CALLEE}, "latest", {CALLEE: {"code": ENDLESS}}])),
+            &call("eth_estimateGas", json!([{"to": CALLEE}, "latest", {CALLEE: {"code": INFINITE_LOOP}}])),
             Repeats,
             true,
         ),
-        http("access lists of endless calls", 50, &call("eth_createAccessList", running(ENDLESS)), Repeats, true),
+        http(
+            "access lists of infinite loops",
+            50,
+            &call("eth_createAccessList", call_params(INFINITE_LOOP)),
+            Repeats,
+            true,
+        ),
         http(
             "state overrides of 4,096 accounts",
             20,
@@ -173,15 +186,15 @@ pub(super) fn attacks() -> Vec<Attack> {
             true,
         ),
         http(
-            "logs of a thousand addresses",
+            "logs of 1,000 addresses",
             50,
             &call("eth_getLogs", json!([{"fromBlock": "earliest", "address": addresses}])),
             Repeats,
             true,
         ),
-        http("filters without end", 20, &batch(1_000, "eth_newBlockFilter", &json!([])), Repeats, true),
+        http("filter flood", 20, &batch(1_000, "eth_newBlockFilter", &json!([])), Repeats, true),
         http(
-            "a thousand small calls at once",
+            "batches of 1,000 small calls",
             200,
             &batch(1_000, "eth_getBalance", &json!([CALLEE, "latest"])),
             Repeats,
@@ -201,7 +214,7 @@ pub(super) fn attacks() -> Vec<Attack> {
             Repeats,
             true,
         ),
-        plain("nested arrays", Door::Http, 20, [head(deep.len()), deep.into_bytes()].concat(), Repeats),
-        plain("what is no HTTP", Door::Http, 100, vec![0xff; 4_096], Leaves),
+        raw_tcp("nested arrays", Listener::Http, 20, [head(deep.len()), deep.into_bytes()].concat(), Repeats),
+        raw_tcp("invalid HTTP", Listener::Http, 100, vec![0xff; 4_096], Reconnects),
     ]
 }

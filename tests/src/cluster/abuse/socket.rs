@@ -1,4 +1,4 @@
-//! Sockets of clients that mean harm: they say what they want, and read or do not.
+//! Raw sockets of abusive clients, which send arbitrary bytes and may never read the responses.
 use alloy_primitives::hex;
 use serde_json::Value;
 use std::{
@@ -12,43 +12,43 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Longest wait for a connection.
+/// The connection timeout.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
-/// Pause before a connection that was closed is made again.
+/// The delay before a closed connection is reopened.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Time between two bytes of a client that is slow on purpose.
+/// The interval between bytes of a deliberately slow client.
 const DRIP: Duration = Duration::from_millis(500);
 
-/// What one socket does, again and again.
+/// The behavior of one attacking socket, which is repeated on every connection.
 #[derive(Debug, Clone)]
-pub(super) struct Conduct {
-    /// First bytes of a connection.
+pub(super) struct SocketBehavior {
+    /// The first bytes sent on a connection.
     pub(super) opening: Vec<u8>,
-    /// Said after them.
+    /// The message sent after the opening bytes.
     pub(super) message: Vec<u8>,
-    pub(super) then: Then,
-    /// Takes what it is answered.
+    pub(super) then: AfterMessage,
+    /// Whether the client reads the responses.
     pub(super) reads: bool,
 }
 
-/// After the first message.
+/// The action that a socket takes after it has sent its first message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Then {
-    /// Says nothing more.
-    Waits,
-    /// Says it again, as fast as it is taken.
+pub(super) enum AfterMessage {
+    /// Sends nothing more.
+    Idles,
+    /// Resends the message as fast as the server accepts it.
     Repeats,
-    /// Says a byte now and then.
+    /// Sends one byte every [`DRIP`].
     Drips,
-    /// Closes, and begins anew.
-    Leaves,
+    /// Closes the connection and reconnects.
+    Reconnects,
 }
 
-impl Conduct {
-    /// Goes on until it is dropped. Whoever is thrown out comes back.
+impl SocketBehavior {
+    /// Runs until the future is dropped, reconnecting whenever the connection closes.
     pub(super) async fn run(&self, from: IpAddr, to: SocketAddr) {
         loop {
-            // However it ends, it begins again.
+            // Reconnect regardless of how the connection ended.
             let _ = self.connection(from, to).await;
             sleep(PAUSE).await;
         }
@@ -71,17 +71,17 @@ impl Conduct {
             loop {
                 writer.write_all(&self.message).await?;
                 match self.then {
-                    Then::Repeats => {}
-                    Then::Leaves => return Ok(()),
-                    Then::Waits => std::future::pending::<()>().await,
-                    Then::Drips => loop {
+                    AfterMessage::Repeats => {}
+                    AfterMessage::Reconnects => return Ok(()),
+                    AfterMessage::Idles => std::future::pending::<()>().await,
+                    AfterMessage::Drips => loop {
                         sleep(DRIP).await;
                         writer.write_all(b" ").await?;
                     },
                 }
             }
         };
-        // Who does not read notices the end by writing, or by a look at the socket now and then.
+        // A client that does not read only notices a closed connection when it writes.
         tokio::select! {
             ended = reading => ended,
             ended = writing => ended,
@@ -89,31 +89,31 @@ impl Conduct {
     }
 }
 
-/// A request as programs send it.
+/// Returns a well-formed HTTP POST request with this body.
 pub(super) fn post(body: &Value) -> Vec<u8> {
     let body = body.to_string();
     [head(body.len()), body.into_bytes()].concat()
 }
 
-/// The head of a request whose body has so many bytes.
+/// Returns the headers of an HTTP request with a body of `bytes` bytes.
 pub(super) fn head(bytes: usize) -> Vec<u8> {
     format!("POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: {bytes}\r\n\r\n")
         .into()
 }
 
-/// The beginning of a WebSocket (RFC 6455, section 1.2).
+/// Returns the WebSocket opening handshake (RFC 6455, section 1.2).
 pub(super) fn upgrade() -> Vec<u8> {
     b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
       sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
         .to_vec()
 }
 
-/// A text frame of a client, under a mask of zeros.
+/// Returns a client text frame with an all-zero mask.
 pub(super) fn frame(text: &str) -> Vec<u8> {
     [frame_head(text.len()), text.as_bytes().to_vec()].concat()
 }
 
-/// The head of such a frame with so many bytes.
+/// Returns the header of a client text frame with a payload of `bytes` bytes.
 pub(super) fn frame_head(bytes: usize) -> Vec<u8> {
     let (first, mask) = (0x81, [0; 4]);
     let length = match bytes {
@@ -124,10 +124,10 @@ pub(super) fn frame_head(bytes: usize) -> Vec<u8> {
     [vec![first], length, mask.to_vec()].concat()
 }
 
-/// EVM code that runs until its gas is gone.
-pub(super) const ENDLESS: &str = "0x5b600056";
+/// EVM code that loops until it runs out of gas.
+pub(super) const INFINITE_LOOP: &str = "0x5b600056";
 
-/// EVM code that returns so many zeros.
+/// Returns EVM code that returns `bytes` zero bytes.
 pub(super) fn returns_zeros(bytes: u32) -> String {
     format!("0x63{}5ff3", hex::encode(bytes.to_be_bytes()))
 }

@@ -1,4 +1,4 @@
-//! Kinds of files of a validator, and their bits.
+//! The kinds of files that a validator has, and helpers to corrupt and copy them.
 use eyre::{WrapErr, eyre};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use std::{
@@ -6,56 +6,67 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// A kind of file.
+/// A kind of file in a validator's directory.
 #[derive(Debug)]
-pub(super) struct Kind {
-    /// For the table.
+pub(super) struct FileKind {
+    /// The name shown in the report.
     pub(super) name: &'static str,
-    /// Folder, relative to the validator's.
-    folder: &'static str,
-    /// How names of its files begin and end.
-    begins: &'static str,
-    ends: &'static str,
-    /// A message that has one of these leads to the file too.
-    words: &'static [&'static str],
-    /// What the validator has signed is known from here.
+    /// The directory of the files, relative to the validator's directory.
+    dir: &'static str,
+    /// The prefix and suffix of the file names.
+    prefix: &'static str,
+    suffix: &'static str,
+    /// Strings that identify the file in an error message, in addition to its name.
+    keywords: &'static [&'static str],
+    /// Whether the file records what the validator has signed.
     pub(super) holds_signatures: bool,
 }
 
-const fn kind(
-    name: &'static str,
-    folder: &'static str,
-    (begins, ends): (&'static str, &'static str),
-    words: &'static [&'static str],
-) -> Kind {
-    Kind { name, folder, begins, ends, words, holds_signatures: false }
+impl FileKind {
+    const fn new(name: &'static str, dir: &'static str, prefix: &'static str, suffix: &'static str) -> Self {
+        Self { name, dir, prefix, suffix, keywords: &[], holds_signatures: false }
+    }
+
+    const fn keywords(self, keywords: &'static [&'static str]) -> Self {
+        Self { keywords, ..self }
+    }
+
+    const fn with_signatures(self) -> Self {
+        Self { holds_signatures: true, ..self }
+    }
 }
 
-/// All kinds.
-pub(super) const KINDS: [Kind; 16] = [
-    Kind { holds_signatures: true, ..kind("consensus log", "data/consensus", ("log", ""), &["consensus/log"]) },
-    Kind { holds_signatures: true, ..kind("signing record", "data/consensus", ("signed", ""), &["signing record"]) },
-    kind("RocksDB table", "data/db/db", ("", ".sst"), &["a file of the database is damaged"]),
-    kind("RocksDB log", "data/db/db", ("0", ".log"), &["write-ahead log"]),
-    kind("RocksDB MANIFEST", "data/db/db", ("MANIFEST-", ""), &["MANIFEST"]),
-    kind("RocksDB CURRENT", "data/db/db", ("CURRENT", ""), &["MANIFEST"]),
-    kind("RocksDB OPTIONS", "data/db/db", ("OPTIONS-", ""), &[]),
-    kind("head note", "data/db", ("head", ""), &["\"head\""]),
-    kind("pool journal", "data/txpool", ("", ""), &[]),
-    kind("address book", "data", ("peers", ""), &[]),
-    kind("remembered genesis", "data", ("genesis.json", ""), &["genesis"]),
-    kind("genesis file", "", ("genesis.json", ""), &["genesis"]),
-    kind("keystore", "", ("validator.json", ""), &[]),
-    kind("password", "", ("password.txt", ""), &["password"]),
-    kind("node key", "", ("nodekey", ""), &[]),
-    // What the file says is refused where it is used: the message names the setting, or what it leads to.
-    kind("settings", "", ("node.toml", ""), &["--", "cannot read", "cannot serve", "network:", "address"]),
+/// All kinds of files.
+pub(super) const KINDS: [FileKind; 16] = [
+    FileKind::new("consensus WAL", "data/consensus", "log", "").keywords(&["consensus/log"]).with_signatures(),
+    FileKind::new("sign state", "data/consensus", "signed", "").keywords(&["sign state"]).with_signatures(),
+    FileKind::new("RocksDB table", "data/db/db", "", ".sst").keywords(&["a database file is corrupt"]),
+    FileKind::new("RocksDB log", "data/db/db", "0", ".log").keywords(&["write-ahead log"]),
+    FileKind::new("RocksDB MANIFEST", "data/db/db", "MANIFEST-", "").keywords(&["MANIFEST"]),
+    FileKind::new("RocksDB CURRENT", "data/db/db", "CURRENT", "").keywords(&["MANIFEST"]),
+    FileKind::new("RocksDB OPTIONS", "data/db/db", "OPTIONS-", ""),
+    FileKind::new("durable-head marker", "data/db", "head", "").keywords(&["\"head\""]),
+    FileKind::new("pool journal", "data/txpool", "", ""),
+    FileKind::new("address book", "data", "peers", ""),
+    FileKind::new("stored genesis", "data", "genesis.json", "").keywords(&["genesis"]),
+    FileKind::new("genesis file", "", "genesis.json", "").keywords(&["genesis"]),
+    FileKind::new("keystore", "", "validator.json", ""),
+    FileKind::new("password", "", "password.txt", "").keywords(&["password"]),
+    FileKind::new("node key", "", "nodekey", ""),
+    // An invalid setting is rejected where it is used, so the error names the setting or the resource it refers to.
+    FileKind::new("settings", "", "node.toml", "").keywords(&[
+        "--",
+        "cannot read",
+        "cannot serve",
+        "network:",
+        "address",
+    ]),
 ];
 
-/// A bit that was turned.
+/// The location of a flipped bit.
 #[derive(Debug, Clone)]
 pub(super) struct Flip {
-    /// Relative to the validator's folder.
+    /// The path of the file, relative to the validator's directory.
     file: PathBuf,
     byte: usize,
     bit: u8,
@@ -67,39 +78,40 @@ impl fmt::Display for Flip {
     }
 }
 
-impl Kind {
-    /// Files of this kind with content, relative to the validator's folder.
-    fn files(&self, folder: &Path) -> Vec<PathBuf> {
-        let entries = fs::read_dir(folder.join(self.folder)).into_iter().flatten().flatten();
+impl FileKind {
+    /// Returns the non-empty files of this kind, relative to the validator's directory.
+    fn files(&self, node_dir: &Path) -> Vec<PathBuf> {
+        let entries = fs::read_dir(node_dir.join(self.dir)).into_iter().flatten().flatten();
         let names = entries.filter(|entry| entry.metadata().is_ok_and(|data| data.is_file() && data.len() > 0));
         let names = names.filter_map(|entry| entry.file_name().into_string().ok());
-        let fits = |name: &String| match (self.begins, self.ends) {
-            ("", ends) => name.ends_with(ends),
-            (begins, "") if begins.ends_with('-') => name.starts_with(begins),
-            (name_of_one, "") => name == name_of_one,
-            (begins, ends) => name.starts_with(begins) && name.ends_with(ends),
+        let is_match = |name: &String| match (self.prefix, self.suffix) {
+            ("", suffix) => name.ends_with(suffix),
+            (prefix, "") if prefix.ends_with('-') => name.starts_with(prefix),
+            (exact, "") => name == exact,
+            (prefix, suffix) => name.starts_with(prefix) && name.ends_with(suffix),
         };
-        let mut files: Vec<_> = names.filter(fits).map(|name| Path::new(self.folder).join(name)).collect();
+        let mut files: Vec<_> = names.filter(is_match).map(|name| Path::new(self.dir).join(name)).collect();
         files.sort();
         files
     }
 
-    pub(super) fn has_files(&self, folder: &Path) -> bool {
-        !self.files(folder).is_empty()
+    pub(super) fn has_files(&self, node_dir: &Path) -> bool {
+        !self.files(node_dir).is_empty()
     }
 
-    /// Whether a message leads to the file.
+    /// Returns whether `message` identifies the corrupted file.
     pub(super) fn is_named(&self, flip: &Flip, message: &str) -> bool {
         let name = flip.file.file_name().unwrap_or_default().to_string_lossy();
-        message.contains(&*name) || self.words.iter().any(|word| message.contains(word))
+        message.contains(&*name) || self.keywords.iter().any(|keyword| message.contains(keyword))
     }
 }
 
-/// Turns one bit of a file of this kind. Half of the time of a byte that is not zero: much of some files is room.
-pub(super) fn flip_one_bit(kind: &Kind, folder: &Path, random: &mut StdRng) -> eyre::Result<Flip> {
-    let files = kind.files(folder);
-    let file = files.choose(random).ok_or_else(|| eyre!("no {} in {}", kind.name, folder.display()))?.clone();
-    let path = folder.join(&file);
+/// Flips one bit in a file of this kind. Half of the flips target a nonzero byte, because some files consist mostly of
+/// padding.
+pub(super) fn flip_one_bit(kind: &FileKind, node_dir: &Path, random: &mut StdRng) -> eyre::Result<Flip> {
+    let files = kind.files(node_dir);
+    let file = files.choose(random).ok_or_else(|| eyre!("no {} in {}", kind.name, node_dir.display()))?.clone();
+    let path = node_dir.join(&file);
     let mut bytes = fs::read(&path).wrap_err_with(|| path.display().to_string())?;
     let written: Vec<usize> = (0..bytes.len()).filter(|index| bytes[*index] != 0).collect();
     let end = written.last().map_or(bytes.len(), |last| last + 1);
@@ -113,13 +125,13 @@ pub(super) fn flip_one_bit(kind: &Kind, folder: &Path, random: &mut StdRng) -> e
     Ok(Flip { file, byte, bit })
 }
 
-/// Copies a folder with all that is in it.
-pub(super) fn copy_folder(from: &Path, to: &Path) -> eyre::Result<()> {
+/// Copies a directory recursively.
+pub(super) fn copy_dir(from: &Path, to: &Path) -> eyre::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let (entry, source) = entry.map(|entry| (entry.file_name(), entry.path()))?;
         if source.is_dir() {
-            copy_folder(&source, &to.join(entry))?;
+            copy_dir(&source, &to.join(entry))?;
         } else {
             fs::copy(&source, to.join(entry))?;
         }

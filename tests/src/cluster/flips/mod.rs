@@ -1,23 +1,23 @@
-//! One bit of one file of a stopped validator turned, and the validator started: it notices and says which file, or it does
-//! not matter; and it never signs a second time.
+//! Flips one bit in a stopped validator's files and restarts it. The validator must either be unaffected or report the
+//! corrupt file, and it must never double sign.
 //!
 //! ```text
-//!   cluster under load ──► quorum lost at height H + 1 ──► kill -9 ──► template of its folder
-//!   each round: copy of the template ──► one bit ──► start, alone with a spy ──► ends with a message?
-//!                                                         │ answers
-//!                                                         ├─► everything it serves is what it was
-//!                                                         └─► everything it signs is what it had signed
+//!   cluster under load ──► quorum lost at height H + 1 ──► SIGKILL ──► template of the validator's directory
+//!   each round: copy the template ──► flip a bit ──► start next to an observer ──► exits: must name the file
+//!                                                         │ keeps running
+//!                                                         ├─► must serve the same data as before
+//!                                                         └─► must not contradict its earlier signatures
 //! ```
-//! The template was killed in the middle of a height at which it had voted: a node that has forgotten that votes again
-//! when its patience ends.
+//! The template validator is killed at a height at which it has already voted. A copy that has lost track of that vote
+//! would vote again after a timeout.
 mod files;
-mod spy;
+mod observer;
 mod template;
 
 use super::progress::Progress;
 use crate::harness::RunningNode;
 use eyre::WrapErr;
-use files::{Flip, KINDS, Kind, copy_folder, flip_one_bit};
+use files::{FileKind, Flip, KINDS, copy_dir, flip_one_bit};
 use rand::{SeedableRng, rngs::StdRng};
 use std::{
     collections::BTreeMap,
@@ -27,146 +27,154 @@ use std::{
 };
 use template::Template;
 
-/// Patience with a node that may have forgotten what it signed: the wait for an empty block, for a proposal, and a vote.
-const FORGETFUL_WAIT: Duration = Duration::from_secs(5);
-/// Time between two looks at what the spy heard.
+/// The time to wait for a node that may have lost its sign state. It covers the empty block period, the proposal
+/// timeout and a vote.
+const SIGNATURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which the observer is polled.
 const POLL: Duration = Duration::from_millis(20);
-/// Rounds between two lines about how far it is.
-const TOLD_ROUNDS: usize = 20;
+/// The number of rounds between progress lines.
+const PROGRESS_ROUNDS: usize = 20;
 
-/// What became of a flipped bit.
+/// The effect of a bit flip on the validator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// It answers as before, and signs what it had signed, or nothing.
+pub enum FlipOutcome {
+    /// The node serves the same data and does not contradict its earlier signatures.
     Harmless,
-    /// It refused to start, with a message that leads to the file.
-    RefusedAtStart,
-    /// It noticed when it read the place, and its log leads to the file.
-    NoticedInUse,
-    /// Anything else: what happened.
+    /// The node failed to start, with an error that identifies the file.
+    RejectedAtStart,
+    /// The node detected the corruption when it read the data, and its log identifies the file.
+    DetectedInUse,
+    /// The node mishandled the corruption.
     Failed {
-        /// What happened, with the end of the log.
-        what: String,
+        /// A description of the failure, with the end of the node's log.
+        reason: String,
     },
 }
 
-/// Outcomes of one kind of file.
+/// The outcome counts for one kind of file.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Tally {
-    /// See [`Outcome::Harmless`].
+pub struct FlipTally {
+    /// The number of [`FlipOutcome::Harmless`] outcomes.
     pub harmless: usize,
-    /// See [`Outcome::RefusedAtStart`].
-    pub refused: usize,
-    /// See [`Outcome::NoticedInUse`].
-    pub noticed: usize,
-    /// See [`Outcome::Failed`].
+    /// The number of [`FlipOutcome::RejectedAtStart`] outcomes.
+    pub rejected: usize,
+    /// The number of [`FlipOutcome::DetectedInUse`] outcomes.
+    pub detected: usize,
+    /// The number of [`FlipOutcome::Failed`] outcomes.
     pub failed: usize,
 }
 
-/// What many flips showed.
+/// The results of the `flips` scenario.
 #[derive(Debug, Clone, Default)]
 pub struct FlipReport {
-    /// By kind of file; kinds without a file are missing.
-    pub kinds: BTreeMap<&'static str, Tally>,
-    /// What must not be, with file and bit.
+    /// The outcome counts by kind of file. Kinds without any file are omitted.
+    pub kinds: BTreeMap<&'static str, FlipTally>,
+    /// Descriptions of the failures, including the file and bit.
     pub failures: Vec<String>,
 }
 
-/// Turns one bit in each of `rounds` copies of a validator's folder; kinds of files take turns, `seed` decides the bits.
+/// Flips one bit in each of `rounds` copies of a validator's directory. The rounds cycle through the kinds of files,
+/// and `seed` selects the bits.
 ///
 /// # Errors
-/// The machinery failed. What a validator does wrong is in the report.
+/// Returns an error if the harness fails. Misbehavior of the validator is recorded in the report instead.
 pub async fn flips(dir: &Path, rounds: usize, seed: u64) -> eyre::Result<FlipReport> {
-    let progress = Progress::begin("flips");
+    let progress = Progress::start("flips");
     let template = Template::make(&dir.join("cluster")).await?;
     let mut random = StdRng::seed_from_u64(seed);
     let mut report = FlipReport::default();
-    let kinds: Vec<&Kind> = KINDS.iter().filter(|kind| kind.has_files(&template.folder)).collect();
+    let kinds: Vec<&FileKind> = KINDS.iter().filter(|kind| kind.has_files(&template.node_dir)).collect();
     for (round, kind) in (0..rounds).zip(kinds.iter().cycle()) {
-        let folder = dir.join("copy");
-        copy_folder(&template.folder, &folder)?;
-        let flip = flip_one_bit(kind, &folder, &mut random)?;
-        let outcome = try_out(&template, &folder, kind, &flip).await.wrap_err_with(|| format!("round {round}"))?;
+        let node_dir = dir.join("copy");
+        copy_dir(&template.node_dir, &node_dir)?;
+        let flip = flip_one_bit(kind, &node_dir, &mut random)?;
+        let outcome =
+            run_corrupted(&template, &node_dir, kind, &flip).await.wrap_err_with(|| format!("round {round}"))?;
         let tally = report.kinds.entry(kind.name).or_default();
         match &outcome {
-            Outcome::Harmless => tally.harmless += 1,
-            Outcome::RefusedAtStart => tally.refused += 1,
-            Outcome::NoticedInUse => tally.noticed += 1,
-            Outcome::Failed { what } => {
+            FlipOutcome::Harmless => tally.harmless += 1,
+            FlipOutcome::RejectedAtStart => tally.rejected += 1,
+            FlipOutcome::DetectedInUse => tally.detected += 1,
+            FlipOutcome::Failed { reason } => {
                 tally.failed += 1;
-                report.failures.push(format!("round {round}, {flip}: {what}"));
+                report.failures.push(format!("round {round}, {flip}: {reason}"));
             }
         }
-        std::fs::remove_dir_all(&folder)?;
-        if (round + 1) % TOLD_ROUNDS == 0 || round + 1 == rounds {
-            progress.say(format_args!("{} of {rounds} rounds, {} did harm", round + 1, report.failures.len()));
+        std::fs::remove_dir_all(&node_dir)?;
+        if (round + 1) % PROGRESS_ROUNDS == 0 || round + 1 == rounds {
+            progress.print(format_args!("{} of {rounds} rounds, {} failures", round + 1, report.failures.len()));
         }
     }
     Ok(report)
 }
 
-async fn try_out(template: &Template, folder: &Path, kind: &Kind, flip: &Flip) -> eyre::Result<Outcome> {
-    template.spy.forget();
-    let mut node = match RunningNode::start(&template.options(folder)).await {
+async fn run_corrupted(
+    template: &Template,
+    node_dir: &Path,
+    kind: &FileKind,
+    flip: &Flip,
+) -> eyre::Result<FlipOutcome> {
+    template.observer.clear();
+    let mut node = match RunningNode::start(&template.options(node_dir)).await {
         Ok(node) => node,
-        Err(error) => return Ok(judge_end(&format!("{error:#}"), kind, flip)),
+        Err(error) => return Ok(classify_failed_start(&format!("{error:#}"), kind, flip)),
     };
-    let mut wrong = template.compare(&node.rpc).await;
-    if wrong.is_none() {
+    let mut mismatch = template.compare(&node.rpc).await;
+    if mismatch.is_none() {
         wait_for_signatures(template, kind).await;
     }
-    // It may have ended meanwhile: then its log says why.
-    let ended = !node.is_running();
-    if !ended {
+    // The node may have exited in the meantime. In that case its log contains the reason.
+    let exited = !node.is_running();
+    if !exited {
         node.kill()?;
     }
     let log = node.log();
-    if let Some(second) = template.spy.second_signature(&template.signed) {
-        return Ok(Outcome::Failed { what: format!("it signed a second time: {second}") });
+    if let Some(second) = template.observer.conflicting_signature(&template.signed) {
+        return Ok(FlipOutcome::Failed { reason: format!("the node double signed: {second}") });
     }
     if log.contains("panicked") {
-        return Ok(Outcome::Failed { what: format!("it panicked:\n{}", node.log_tail()) });
+        return Ok(FlipOutcome::Failed { reason: format!("the node panicked:\n{}", node.log_tail()) });
     }
-    if ended && wrong.is_none() {
-        wrong = Some(template::Wrong::NoAnswer { reason: "it ended".into() });
+    if exited && mismatch.is_none() {
+        mismatch = Some(template::ResponseMismatch::NoResponse { reason: "the node exited".into() });
     }
-    Ok(match wrong {
-        None => Outcome::Harmless,
-        Some(template::Wrong::NoAnswer { .. }) if kind.is_named(flip, &log) => Outcome::NoticedInUse,
-        Some(wrong) => Outcome::Failed { what: format!("{wrong}:\n{}", node.log_tail()) },
+    Ok(match mismatch {
+        None => FlipOutcome::Harmless,
+        Some(template::ResponseMismatch::NoResponse { .. }) if kind.is_named(flip, &log) => FlipOutcome::DetectedInUse,
+        Some(mismatch) => FlipOutcome::Failed { reason: format!("{mismatch}:\n{}", node.log_tail()) },
     })
 }
 
-/// A node that ended at its start did well if it said why.
-fn judge_end(message: &str, kind: &Kind, flip: &Flip) -> Outcome {
-    let failed = |what: &str| Outcome::Failed { what: format!("{what}:\n{message}") };
+/// Classifies a failed start, which is acceptable only if the error identifies the corrupt file.
+fn classify_failed_start(message: &str, kind: &FileKind, flip: &Flip) -> FlipOutcome {
+    let failed = |reason: &str| FlipOutcome::Failed { reason: format!("{reason}:\n{message}") };
     if message.contains("panicked") {
-        failed("it panicked")
-    } else if !message.contains("ended at start (exit status") {
-        failed("it neither started nor ended")
+        failed("the node panicked")
+    } else if !message.contains("exited during startup (exit status") {
+        failed("the node neither started nor exited")
     } else if !kind.is_named(flip, message) {
-        failed("its message does not lead to the file")
+        failed("the error does not identify the file")
     } else {
-        Outcome::RefusedAtStart
+        FlipOutcome::RejectedAtStart
     }
 }
 
-/// A node that remembers repeats at once what it had signed. One that has forgotten takes longer, and is waited for where
-/// it may have.
-async fn wait_for_signatures(template: &Template, kind: &Kind) {
-    let begun = Instant::now();
-    while begun.elapsed() < FORGETFUL_WAIT && (kind.holds_signatures || !template.spy.has_heard()) {
+/// Waits for the node to sign. A node with intact state rebroadcasts its signatures immediately. One that lost its sign
+/// state takes longer, so the full timeout applies to the files that hold signatures.
+async fn wait_for_signatures(template: &Template, kind: &FileKind) {
+    let started_at = Instant::now();
+    while started_at.elapsed() < SIGNATURE_TIMEOUT && (kind.holds_signatures || !template.observer.has_signatures()) {
         tokio::time::sleep(POLL).await;
     }
 }
 
 impl fmt::Display for FlipReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| file | bits | harmless | refused at start | noticed in use | failed |")?;
+        writeln!(f, "| file | bits | harmless | rejected at start | detected in use | failed |")?;
         write!(f, "|---|---|---|---|---|---|")?;
-        for (name, Tally { harmless, refused, noticed, failed }) in &self.kinds {
-            let bits = harmless + refused + noticed + failed;
-            write!(f, "\n| {name} | {bits} | {harmless} | {refused} | {noticed} | {failed} |")?;
+        for (name, FlipTally { harmless, rejected, detected, failed }) in &self.kinds {
+            let bits = harmless + rejected + detected + failed;
+            write!(f, "\n| {name} | {bits} | {harmless} | {rejected} | {detected} | {failed} |")?;
         }
         for failure in &self.failures {
             write!(f, "\n\n{failure}")?;

@@ -1,14 +1,14 @@
-//! What hostile peers do. Each attack goes on until it has done all it wants, or is dropped.
+//! Attacks by malicious peers. Each attack runs until it completes or its future is dropped.
 use super::{
-    messages::Author,
-    stranger::{Outcome, Stranger, frame, status},
+    messages::MessageForger,
+    raw_peer::{RawOutcome, RawPeer, frame, status},
 };
 use crate::{cluster::network::block, harness::Rpc};
 use alloy_primitives::B256;
 use eyre::eyre;
 use pervade_chainspec::ChainSpec;
 use pervade_consensus::{ChainIdentity, ValidatorSet};
-use pervade_p2p::{Head, Multiaddr, NetworkConfig, NetworkHandle, PeerId, Topic};
+use pervade_p2p::{Multiaddr, NetworkConfig, NetworkHandle, PeerHead, PeerId, Topic};
 use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
 use std::{
     net::Ipv4Addr,
@@ -21,41 +21,41 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Invalid blocks and votes of one attack.
+/// The number of invalid blocks and votes that one attack sends.
 pub(super) const MESSAGES: u64 = 10_000;
-/// Of them so many at a time, then the height is looked at again.
+/// The number of votes sent before the current height is queried again.
 const BURST: u64 = 250;
-/// Connections at the same time.
+/// The number of concurrent connections.
 const CONNECTIONS: usize = 500;
-/// Blocks proposed in one turn: more than a node keeps.
-const BLOCKS_PER_TURN: usize = 12;
-/// Identities that strangers have at a time.
-const STRANGERS: usize = 4;
-/// Bytes that one frame of gossip may not have: twice the limit.
+/// The number of blocks proposed in one proposer slot, which is more than a node retains.
+const BLOCKS_PER_SLOT: usize = 12;
+/// The number of concurrent untrusted peers.
+const UNTRUSTED_PEERS: usize = 4;
+/// The size of an oversized gossip frame, which is twice the limit.
 const OVERSIZED_BYTES: usize = 1 << 20;
-/// Pause where nothing can be done.
+/// The delay between bursts and between retries.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What is attacked.
+/// The cluster under attack.
 #[derive(Clone)]
-pub(super) struct Target {
+pub(super) struct AttackTarget {
     pub(super) spec: Arc<ChainSpec>,
-    /// Addresses in the network between nodes of those that run.
+    /// The P2P addresses of the running validators.
     pub(super) peers: Vec<Multiaddr>,
-    /// JSON-RPC of one of them.
+    /// The JSON-RPC URL of one of the running validators.
     pub(super) url: String,
-    /// Folder of the validator whose keys were stolen; it does not run.
+    /// The directory of the validator whose keys were stolen. That validator is not running.
     pub(super) stolen: PathBuf,
-    /// Its consensus key.
+    /// The stolen consensus key.
     pub(super) stolen_key: B256,
-    /// For identities.
+    /// The directory for the attackers' node keys.
     pub(super) scratch: PathBuf,
     pub(super) seed: u64,
-    /// Things done: messages, streams, connections.
+    /// The number of messages, streams or connections made so far.
     pub(super) done: Arc<AtomicU64>,
 }
 
-impl Target {
+impl AttackTarget {
     fn random(&self, salt: u64) -> StdRng {
         StdRng::seed_from_u64(self.seed.wrapping_add(salt))
     }
@@ -64,18 +64,18 @@ impl Target {
         ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() }
     }
 
-    fn count(&self, things: u64) {
-        self.done.fetch_add(things, Ordering::Relaxed);
+    fn count(&self, operations: u64) {
+        self.done.fetch_add(operations, Ordering::Relaxed);
     }
 
-    /// The height that is decided now, and the hash of the head.
+    /// Returns the current consensus height and the hash of the head block.
     async fn height(&self, node: &Rpc) -> Option<(u64, B256)> {
         let height = crate::cluster::network::height(node).await.ok()?;
         let head = block(node, height).await.ok()?;
         Some((height + 1, head["hash"].as_str()?.parse().ok()?))
     }
 
-    /// Takes part in the network with the product's own code, and the identity in a file.
+    /// Joins the network through the production P2P stack, with the identity in `nodekey`.
     fn join(&self, nodekey: &Path) -> eyre::Result<NetworkHandle> {
         let config = NetworkConfig {
             addr: Ipv4Addr::LOCALHOST.into(),
@@ -85,16 +85,16 @@ impl Target {
             ..NetworkConfig::new(nodekey.to_owned())
         };
         let identity = pervade_p2p::ChainIdentity::new(&self.spec);
-        let (network, mut events) = pervade_p2p::start(config, identity, Head::default())?;
-        // Listens to nothing.
+        let (network, mut events) = pervade_p2p::start(config, identity, PeerHead::default())?;
+        // Discard all incoming events.
         tokio::spawn(async move { while events.recv().await.is_some() {} });
         Ok(network)
     }
 }
 
-/// A validator's keys in the wrong hands: votes for blocks that nobody has, and at its turn blocks that do not follow.
-pub(super) async fn stolen_keys(target: Target) -> eyre::Result<()> {
-    let author = Author::new(target.chain(), &target.stolen_key)?;
+/// Uses a validator's stolen keys to vote for unknown blocks and to propose invalid blocks in its proposer slots.
+pub(super) async fn stolen_keys(target: AttackTarget) -> eyre::Result<()> {
+    let forger = MessageForger::new(target.chain(), &target.stolen_key)?;
     let (network, node, mut random) =
         (target.join(&target.stolen.join("nodekey"))?, Rpc::new(&target.url), target.random(1));
     let members = target.spec.pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default();
@@ -102,15 +102,15 @@ pub(super) async fn stolen_keys(target: Target) -> eyre::Result<()> {
     let mut sent = 0;
     while sent < MESSAGES {
         let Some((height, parent)) = target.height(&node).await else { continue };
-        if set.proposer(height, 0).address == author.address() {
-            for _ in 0..BLOCKS_PER_TURN {
-                let [proposal, part] = author.block(height, 0, parent, &mut random);
+        if set.proposer(height, 0).address == forger.address() {
+            for _ in 0..BLOCKS_PER_SLOT {
+                let [proposal, part] = forger.block(height, 0, parent, &mut random);
                 sent += publish(&target, &network, Topic::Consensus, proposal).await;
                 sent += publish(&target, &network, Topic::BlockParts, part).await;
             }
         }
         for _ in 0..BURST {
-            let vote = author.vote(height, &mut random);
+            let vote = forger.vote(height, &mut random);
             sent += publish(&target, &network, Topic::Consensus, vote).await;
         }
         tokio::time::sleep(PAUSE).await;
@@ -119,16 +119,16 @@ pub(super) async fn stolen_keys(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-/// The same keys, for votes alone and not for long.
-pub(super) async fn two_votes(target: Target) -> eyre::Result<()> {
-    let author = Author::new(target.chain(), &target.stolen_key)?;
+/// Uses the stolen keys to send a short series of conflicting votes.
+pub(super) async fn two_votes(target: AttackTarget) -> eyre::Result<()> {
+    let forger = MessageForger::new(target.chain(), &target.stolen_key)?;
     let (network, node, mut random) =
         (target.join(&target.stolen.join("nodekey"))?, Rpc::new(&target.url), target.random(1));
     let mut sent = 0;
     while sent < 20 * BURST {
         let Some((height, _)) = target.height(&node).await else { continue };
         for _ in 0..BURST {
-            let vote = author.vote(height, &mut random);
+            let vote = forger.vote(height, &mut random);
             sent += publish(&target, &network, Topic::Consensus, vote).await;
         }
         tokio::time::sleep(PAUSE).await;
@@ -137,11 +137,11 @@ pub(super) async fn two_votes(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Strangers with keys of their own, a new one whenever nobody listens any more.
-pub(super) async fn strangers(target: Target) -> eyre::Result<()> {
+/// Sends invalid votes and blocks from untrusted peers. Each peer switches to a new identity when it is disconnected.
+pub(super) async fn untrusted_peers(target: AttackTarget) -> eyre::Result<()> {
     let mut all = JoinSet::new();
-    for index in 0..STRANGERS {
-        all.spawn(stranger_that_votes(target.clone(), index));
+    for index in 0..UNTRUSTED_PEERS {
+        all.spawn(untrusted_voter(target.clone(), index));
     }
     while let Some(ended) = all.join_next().await {
         ended??;
@@ -149,15 +149,15 @@ pub(super) async fn strangers(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-async fn stranger_that_votes(target: Target, index: usize) -> eyre::Result<()> {
+async fn untrusted_voter(target: AttackTarget, index: usize) -> eyre::Result<()> {
     let (node, mut random) = (Rpc::new(&target.url), target.random(100 + index as u64));
-    let wanted = MESSAGES / STRANGERS as u64;
+    let wanted = MESSAGES / UNTRUSTED_PEERS as u64;
     let mut sent = 0;
     for identity in 0_u64.. {
         let mut secret = B256::ZERO;
         random.fill_bytes(&mut secret[1..]);
-        let author = Author::new(target.chain(), &secret)?;
-        let network = target.join(&target.scratch.join(format!("stranger-{index}-{identity}")))?;
+        let forger = MessageForger::new(target.chain(), &secret)?;
+        let network = target.join(&target.scratch.join(format!("untrusted-{index}-{identity}")))?;
         for _ in 0..100 {
             if network.peer_count() > 0 {
                 break;
@@ -167,11 +167,11 @@ async fn stranger_that_votes(target: Target, index: usize) -> eyre::Result<()> {
         while network.peer_count() > 0 && sent < wanted {
             let Some((height, parent)) = target.height(&node).await else { continue };
             for _ in 0..BURST {
-                let vote = author.vote(height, &mut random);
+                let vote = forger.vote(height, &mut random);
                 sent += publish(&target, &network, Topic::Consensus, vote).await;
             }
-            for _ in 0..BLOCKS_PER_TURN {
-                let [proposal, part] = author.block(height, 0, parent, &mut random);
+            for _ in 0..BLOCKS_PER_SLOT {
+                let [proposal, part] = forger.block(height, 0, parent, &mut random);
                 sent += publish(&target, &network, Topic::Consensus, proposal).await;
                 sent += publish(&target, &network, Topic::BlockParts, part).await;
             }
@@ -184,14 +184,14 @@ async fn stranger_that_votes(target: Target, index: usize) -> eyre::Result<()> {
     Ok(())
 }
 
-/// 1 if the message is on its way.
-async fn publish(target: &Target, network: &NetworkHandle, topic: Topic, message: bytes::Bytes) -> u64 {
+/// Publishes a message. Returns 1 if it was sent and 0 otherwise.
+async fn publish(target: &AttackTarget, network: &NetworkHandle, topic: Topic, message: bytes::Bytes) -> u64 {
     let sent = u64::from(network.publish(topic, message).await.is_ok());
     target.count(sent);
     sent
 }
 
-/// Protocols of a node, byte by byte on the wire.
+/// The protocol identifiers that a node supports.
 const PROTOCOLS: [&str; 8] = [
     "/meshsub/1.2.0",
     "/meshsub/1.1.0",
@@ -203,50 +203,51 @@ const PROTOCOLS: [&str; 8] = [
     "/ipfs/ping/1.0.0",
 ];
 
-fn stranger(target: &Target, protocol: &'static str) -> Stranger {
-    Stranger::new(status(target.spec.chain_id(), target.spec.genesis_hash().0), protocol)
+fn new_raw_peer(target: &AttackTarget, protocol: &'static str) -> RawPeer {
+    RawPeer::new(status(target.spec.chain_id(), target.spec.genesis_hash().0), protocol)
 }
 
-/// A stranger that shook hands with a node.
-async fn shaken(
-    target: &Target,
+/// Connects a raw peer to a node and performs the handshake. Returns `None` if either step fails.
+async fn connect(
+    target: &AttackTarget,
     address: &Multiaddr,
     protocol: &'static str,
-) -> eyre::Result<Option<(Stranger, PeerId)>> {
+) -> eyre::Result<Option<(RawPeer, PeerId)>> {
     let peer = address.to_string();
-    let peer = peer.rsplit('/').next().ok_or_else(|| eyre!("{address} names no peer"))?.parse()?;
-    let mut stranger = stranger(target, protocol);
-    if stranger.dial(address).await != Outcome::Connected {
+    let peer = peer.rsplit('/').next().ok_or_else(|| eyre!("{address} has no peer ID"))?.parse()?;
+    let mut attacker = new_raw_peer(target, protocol);
+    if attacker.dial(address).await != RawOutcome::Connected {
         return Ok(None);
     }
-    Ok(matches!(stranger.shake_hands(&peer).await, Outcome::Answer(_)).then_some((stranger, peer)))
+    Ok(matches!(attacker.handshake(&peer).await, RawOutcome::Response(_)).then_some((attacker, peer)))
 }
 
-/// Random bytes, and frames that are longer than they may be or promise to be, on every protocol of every node, for good.
-pub(super) async fn garbage(target: Target) -> eyre::Result<()> {
+/// Continuously sends random bytes, oversized frames and oversized length prefixes on every protocol of every node.
+pub(super) async fn garbage(target: AttackTarget) -> eyre::Result<()> {
     let mut random = target.random(2);
     for round in 0_usize.. {
         for protocol in PROTOCOLS {
             let address = &target.peers[round % target.peers.len()];
-            let Ok(shaken) = tokio::time::timeout(Duration::from_secs(5), shaken(&target, address, protocol)).await
+            let Ok(connection) =
+                tokio::time::timeout(Duration::from_secs(5), connect(&target, address, protocol)).await
             else {
                 continue;
             };
-            let Some((mut stranger, peer)) = shaken? else {
+            let Some((mut attacker, peer)) = connection? else {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
             for length in [1, 100, 50_000, OVERSIZED_BYTES] {
                 let mut bytes = vec![0; random.random_range(1..=length)];
                 random.fill_bytes(&mut bytes);
-                stranger.write(&peer, frame(&bytes));
-                stranger.write(&peer, bytes);
-                stranger.write(&peer, vec![0xff; length]);
+                attacker.write(&peer, frame(&bytes));
+                attacker.write(&peer, bytes);
+                attacker.write(&peer, vec![0xff; length]);
                 target.count(3);
             }
             for _ in 0..3 {
-                let outcome = tokio::time::timeout(Duration::from_secs(2), stranger.outcome()).await;
-                if outcome.is_err() || outcome == Ok(Outcome::Closed) {
+                let outcome = tokio::time::timeout(Duration::from_secs(2), attacker.outcome()).await;
+                if outcome.is_err() || outcome == Ok(RawOutcome::Closed) {
                     break;
                 }
             }
@@ -255,18 +256,18 @@ pub(super) async fn garbage(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Hundreds of connections, each opened again as soon as it is closed.
-pub(super) async fn connections(target: Target) -> eyre::Result<()> {
+/// Opens hundreds of connections, and reopens each one when it is closed.
+pub(super) async fn connections(target: AttackTarget) -> eyre::Result<()> {
     let mut all = JoinSet::<()>::new();
     for index in 0..CONNECTIONS {
         let target = target.clone();
         all.spawn(async move {
             let address = target.peers[index % target.peers.len()].clone();
             loop {
-                let mut stranger = stranger(&target, PROTOCOLS[0]);
+                let mut attacker = new_raw_peer(&target, PROTOCOLS[0]);
                 target.count(1);
-                if stranger.dial(&address).await == Outcome::Connected {
-                    stranger.closed().await;
+                if attacker.dial(&address).await == RawOutcome::Connected {
+                    attacker.closed().await;
                 }
                 tokio::time::sleep(PAUSE * 10).await;
             }
@@ -276,8 +277,8 @@ pub(super) async fn connections(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Frames of gossip full of control messages, for topics that nodes have and that they have not.
-pub(super) async fn control_floods(target: Target) -> eyre::Result<()> {
+/// Sends gossip frames full of control messages for known and unknown topics.
+pub(super) async fn control_floods(target: AttackTarget) -> eyre::Result<()> {
     let mut random = target.random(3);
     let flood = control_flood(&target.spec.genesis_hash(), &mut random);
     let mut all = JoinSet::<()>::new();
@@ -285,14 +286,14 @@ pub(super) async fn control_floods(target: Target) -> eyre::Result<()> {
         let (target, flood) = (target.clone(), flood.clone());
         all.spawn(async move {
             loop {
-                let shaken =
-                    tokio::time::timeout(Duration::from_secs(5), shaken(&target, &address, PROTOCOLS[0])).await;
-                if let Ok(Ok(Some((mut stranger, peer)))) = shaken {
+                let connection =
+                    tokio::time::timeout(Duration::from_secs(5), connect(&target, &address, PROTOCOLS[0])).await;
+                if let Ok(Ok(Some((mut attacker, peer)))) = connection {
                     loop {
-                        stranger.write(&peer, flood.clone());
+                        attacker.write(&peer, flood.clone());
                         target.count(1);
-                        let outcome = tokio::time::timeout(Duration::from_secs(2), stranger.outcome()).await;
-                        if outcome == Ok(Outcome::Closed) {
+                        let outcome = tokio::time::timeout(Duration::from_secs(2), attacker.outcome()).await;
+                        if outcome == Ok(RawOutcome::Closed) {
                             break;
                         }
                     }
@@ -305,7 +306,7 @@ pub(super) async fn control_floods(target: Target) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Frames as gossipsub draws them: `RPC { control: { ihave, iwant, graft, prune, idontwant } }`.
+/// Encodes gossipsub frames of the form `RPC { control: { ihave, iwant, graft, prune, idontwant } }`.
 fn control_flood(genesis: &B256, random: &mut StdRng) -> Vec<u8> {
     const FRAMES: usize = 8;
     const CONTROL_BYTES: usize = 200_000;
@@ -332,7 +333,7 @@ fn control_flood(genesis: &B256, random: &mut StdRng) -> Vec<u8> {
     flood
 }
 
-/// A protobuf field of bytes.
+/// Encodes a length-delimited protobuf field.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
     [&varint((usize::from(number) << 3) | 2)[..], &varint(content.len()), content].concat()
 }

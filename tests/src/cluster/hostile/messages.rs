@@ -1,4 +1,4 @@
-//! Messages of agreement that no correct validator writes, with good signatures.
+//! Correctly signed consensus messages that no honest validator would send.
 use crate::sim::byzantine::wire;
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_rlp::{Encodable, Header};
@@ -10,31 +10,33 @@ use pervade_consensus::{
 use pervade_storage::Block;
 use rand::{Rng, RngCore, rngs::StdRng};
 
-/// Rounds that votes are for: nodes take them that far ahead.
+/// The number of rounds that the votes cover. Nodes accept votes this far ahead.
 const ROUNDS: u32 = 10;
 
-/// Writes in the name of one key.
-pub(super) struct Author {
+/// A builder of consensus messages that are signed with one key.
+pub(super) struct MessageForger {
     chain: ChainIdentity,
     signer: Secp256k1Signer,
     address: Address,
 }
 
-impl Author {
+impl MessageForger {
+    /// Creates a builder that signs with `secret`.
+    ///
     /// # Errors
-    /// The secret is no key.
+    /// Returns an error if `secret` is not a valid secp256k1 key.
     pub(super) fn new(chain: ChainIdentity, secret: &B256) -> eyre::Result<Self> {
         let signer = Secp256k1Signer::new(secret)?;
         let address = consensus_address(&signer.public_key()).unwrap_or_default();
         Ok(Self { chain, signer, address })
     }
 
-    /// Name of the key in votes.
+    /// Returns the consensus address of the key.
     pub(super) fn address(&self) -> Address {
         self.address
     }
 
-    /// A vote for a block that nobody has.
+    /// Returns a vote for a random block hash.
     pub(super) fn vote(&self, height: u64, random: &mut StdRng) -> Bytes {
         let kind = if random.random() { VoteKind::Prevote } else { VoteKind::Precommit };
         let (round, block_hash) = (random.random_range(0..ROUNDS), hash(random));
@@ -43,7 +45,7 @@ impl Author {
         wire::vote_message(&SignedVote { kind, height, round, block_hash, validator, signature })
     }
 
-    /// A block that does not follow from its parent, proposed: the proposal, and its only part.
+    /// Returns the proposal and the single part of a block with an invalid state root.
     pub(super) fn block(&self, height: u64, round: u32, parent: B256, random: &mut StdRng) -> [Bytes; 2] {
         let mut block = Block::default();
         (block.header.number, block.header.parent_hash, block.header.state_root) = (height, parent, hash(random));
@@ -56,7 +58,8 @@ impl Author {
         [wire::proposal_message(&proposal), self.part(height, round, block_hash, &body)]
     }
 
-    /// The only part of a body, as `consensus` draws it: `[height, round, blockHash, root, bytes, signature, index, [], data]`.
+    /// Encodes a body as a single block part, in the wire format of the `consensus` crate: `[height, round, blockHash,
+    /// root, bytes, signature, index, [], data]`.
     fn part(&self, height: u64, round: u32, block_hash: B256, body: &[u8]) -> Bytes {
         let root = keccak256([&[0], body].concat());
         let length = body.len() as u32;

@@ -1,16 +1,16 @@
-//! Peers that mean harm, against a cluster of real processes under load.
+//! Attacks by malicious peers on a cluster of real processes under load.
 //!
-//! Each attack has a cluster of its own: who was banned for one of them would be in no place for the next. The fourth
-//! validator never runs: its keys are in the attackers' hands.
+//! Each attack gets a new cluster, because a ban from one attack would block the next. The fourth validator never runs,
+//! and the attackers have its keys.
 mod attacks;
 mod messages;
-// The same raw peer attacks the network alone in that crate's own tests.
-#[path = "../../../../p2p/tests/network/stranger.rs"]
-mod stranger;
+// The raw peer is shared with the tests of the `p2p` crate.
+#[path = "../../../../p2p/tests/network/raw_peer.rs"]
+mod raw_peer;
 
 use super::{Load, LocalCluster, network::height, progress::Progress};
 use crate::load::usage_of;
-use attacks::Target;
+use attacks::AttackTarget;
 use eyre::{WrapErr, bail};
 use std::{
     fmt,
@@ -24,98 +24,102 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for a block of a network that can decide.
+/// The maximum wait for a block from a healthy network.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
-/// Time between two looks at the memory of the nodes.
+/// The interval between memory samples.
 const SAMPLE: Duration = Duration::from_millis(100);
-/// Transfers a second meanwhile.
+/// The number of transfers per second during an attack.
 const RATE: u32 = 50;
-/// The validator that does not run.
+/// The index of the validator whose keys are stolen.
 const STOLEN: usize = 3;
 
 type Attack = Pin<Box<dyn Future<Output = eyre::Result<()>> + Send>>;
 
-/// A kind of attack.
-struct Plan {
+/// The definition of an attack.
+struct AttackPlan {
     name: &'static str,
-    /// It has an end of its own, and is waited for longer.
-    ends: bool,
-    begin: fn(Target) -> Attack,
+    /// Whether the attack completes by itself. Such an attack gets a longer timeout.
+    finite: bool,
+    start: fn(AttackTarget) -> Attack,
 }
 
-const PLANS: [Plan; 5] = [
-    Plan {
-        name: "10,000 invalid blocks and votes of a validator's key",
-        ends: true,
-        begin: |target| Box::pin(attacks::stolen_keys(target)),
+const PLANS: [AttackPlan; 5] = [
+    AttackPlan {
+        name: "10,000 invalid blocks and votes signed with a validator's key",
+        finite: true,
+        start: |target| Box::pin(attacks::stolen_keys(target)),
     },
-    Plan {
-        name: "10,000 invalid blocks and votes of strangers",
-        ends: true,
-        begin: |target| Box::pin(attacks::strangers(target)),
+    AttackPlan {
+        name: "10,000 invalid blocks and votes from untrusted peers",
+        finite: true,
+        start: |target| Box::pin(attacks::untrusted_peers(target)),
     },
-    Plan {
+    AttackPlan {
         name: "garbage and oversized frames on every protocol",
-        ends: false,
-        begin: |target| Box::pin(attacks::garbage(target)),
+        finite: false,
+        start: |target| Box::pin(attacks::garbage(target)),
     },
-    Plan { name: "500 connections", ends: false, begin: |target| Box::pin(attacks::connections(target)) },
-    Plan { name: "gossip control floods", ends: false, begin: |target| Box::pin(attacks::control_floods(target)) },
+    AttackPlan { name: "500 connections", finite: false, start: |target| Box::pin(attacks::connections(target)) },
+    AttackPlan {
+        name: "gossip control floods",
+        finite: false,
+        start: |target| Box::pin(attacks::control_floods(target)),
+    },
 ];
-/// An attack that ends is waited for so many times as long as one that does not.
-const ENDS_WITHIN: u32 = 6;
+/// The timeout of a finite attack, as a multiple of the duration of the other attacks.
+const FINITE_TIMEOUT_FACTOR: u32 = 6;
 
-/// One attack.
+/// The measurements taken during one attack.
 #[derive(Debug, Clone)]
 pub struct AttackReport {
-    /// Which.
+    /// The name of the attack.
     pub name: &'static str,
-    /// Messages, streams or connections that it made.
+    /// The number of messages, streams or connections that the attack made.
     pub done: u64,
-    /// Blocks a second before and during it.
+    /// The blocks per second before and during the attack.
     pub pace: [f64; 2],
-    /// Resident memory of the node with the most, before, at most and afterwards, MiB.
+    /// The highest resident memory of any node before the attack, at its peak and after it, in MiB.
     pub memory_mib: [f64; 3],
 }
 
-/// All attacks.
+/// The results of the `hostile` scenario.
 #[derive(Debug, Clone)]
 pub struct HostileReport {
-    /// One after the other.
+    /// The report of each attack, in order.
     pub attacks: Vec<AttackReport>,
 }
 
-/// Runs each attack for at least so long, with as long a look at the cluster before it.
+/// Runs each attack for `time`, after a baseline measurement of the same length. Finite attacks run to completion.
 ///
 /// # Errors
-/// A node that panics, ends or does not decide; a fork.
+/// Returns an error if a node panics, exits or stops deciding blocks, or if the chain forks.
 pub async fn hostile(dir: &Path, time: Duration, seed: u64) -> eyre::Result<HostileReport> {
-    let progress = Progress::begin("hostile");
+    let progress = Progress::start("hostile");
     let mut reports = Vec::new();
     for (index, plan) in PLANS.iter().enumerate() {
-        let folder = dir.join(index.to_string());
-        let report = run(&folder, plan, time, seed).await.wrap_err(plan.name)?;
+        let cluster_dir = dir.join(index.to_string());
+        let report = run(&cluster_dir, plan, time, seed).await.wrap_err(plan.name)?;
         let [before, during] = report.pace;
-        progress.say(format_args!("{}: {during:.2} blocks a second, {before:.2} before", report.name));
+        progress.print(format_args!("{}: {during:.2} blocks/s, {before:.2} before the attack", report.name));
         reports.push(report);
     }
     Ok(HostileReport { attacks: reports })
 }
 
-/// Two votes at one step, again and again, with the key of the last validator, which does not run.
+/// Repeatedly double signs votes with the key of the last validator, which must not be running.
 ///
 /// # Errors
-/// It cannot join the network.
+/// Returns an error if the attacker cannot join the network.
 pub async fn sign_twice(cluster: &LocalCluster, dir: &Path) -> eyre::Result<()> {
     attacks::two_votes(target(cluster, cluster.len() - 1, dir, 1)?).await
 }
 
-fn target(cluster: &LocalCluster, stolen: usize, dir: &Path, seed: u64) -> eyre::Result<Target> {
-    Ok(Target {
+fn target(cluster: &LocalCluster, stolen: usize, dir: &Path, seed: u64) -> eyre::Result<AttackTarget> {
+    Ok(AttackTarget {
         spec: Arc::new(cluster.spec()?),
         peers: cluster.peers()[..stolen].iter().map(|peer| Ok(peer.parse()?)).collect::<eyre::Result<_>>()?,
         url: cluster.node(0).rpc.url().to_owned(),
-        stolen: cluster.folder(stolen),
+        stolen: cluster.node_dir(stolen),
         stolen_key: cluster.signer(stolen)?.to_bytes(),
         scratch: dir.to_owned(),
         seed,
@@ -123,7 +127,7 @@ fn target(cluster: &LocalCluster, stolen: usize, dir: &Path, seed: u64) -> eyre:
     })
 }
 
-async fn run(dir: &Path, plan: &Plan, time: Duration, seed: u64) -> eyre::Result<AttackReport> {
+async fn run(dir: &Path, plan: &AttackPlan, time: Duration, seed: u64) -> eyre::Result<AttackReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     let running: Vec<usize> = (0..STOLEN).collect();
     cluster.start(&running).await?;
@@ -132,12 +136,12 @@ async fn run(dir: &Path, plan: &Plan, time: Duration, seed: u64) -> eyre::Result
     let load = Load::start(vec![url.clone()], url.clone(), RATE);
     let target = target(&cluster, STOLEN, dir, seed)?;
     let done = target.done.clone();
-    let quiet = watch(&cluster, time, std::future::pending()).await?;
+    let quiet = measure(&cluster, time, std::future::pending()).await?;
     let before = memory(&cluster)?;
-    let time = if plan.ends { time * ENDS_WITHIN } else { time };
-    let attacked = watch(&cluster, time, (plan.begin)(target)).await?;
-    // What came in last may still be worked on.
-    let settled = watch(&cluster, Duration::from_secs(2), std::future::pending()).await?;
+    let time = if plan.finite { time * FINITE_TIMEOUT_FACTOR } else { time };
+    let attacked = measure(&cluster, time, (plan.start)(target)).await?;
+    // The nodes may still be processing the last messages.
+    let settled = measure(&cluster, Duration::from_secs(2), std::future::pending()).await?;
     drop(load.finish(Duration::ZERO).await);
     let last = height(&cluster.node(0).rpc).await?;
     for index in running {
@@ -150,63 +154,63 @@ async fn run(dir: &Path, plan: &Plan, time: Duration, seed: u64) -> eyre::Result
     for number in 1..=last {
         cluster.assert_same_block(number).await?;
     }
-    let most = attacked.memory_mib.max(settled.memory_mib);
+    let peak = attacked.memory_mib.max(settled.memory_mib);
     Ok(AttackReport {
         name: plan.name,
         done: done.load(Ordering::Relaxed),
         pace: [quiet.pace, attacked.pace],
-        memory_mib: [before, most, memory(&cluster)?],
+        memory_mib: [before, peak, memory(&cluster)?],
     })
 }
 
-/// What was seen of a cluster in a while.
-struct Seen {
+/// The block rate and peak memory of a cluster over a period.
+struct ClusterMeasurement {
     pace: f64,
     memory_mib: f64,
 }
 
-/// Looks at pace and memory for so long, or until the attack has ended.
-async fn watch(
+/// Measures the block rate and memory for `time`, or until the attack completes.
+async fn measure(
     cluster: &LocalCluster,
     time: Duration,
     attack: impl Future<Output = eyre::Result<()>>,
-) -> eyre::Result<Seen> {
-    let (begun, first) = (Instant::now(), height(&cluster.node(0).rpc).await?);
-    let mut most: f64 = 0.0;
+) -> eyre::Result<ClusterMeasurement> {
+    let (started_at, first) = (Instant::now(), height(&cluster.node(0).rpc).await?);
+    let mut peak: f64 = 0.0;
     tokio::select! {
-        ended = highest(cluster, &mut most) => ended?,
+        ended = track_peak_memory(cluster, &mut peak) => ended?,
         ended = tokio::time::timeout(time, attack) => ended.unwrap_or(Ok(()))?,
     }
     let blocks = height(&cluster.node(0).rpc).await? - first;
     if blocks == 0 {
-        bail!("no block in {:?}:\n{}", begun.elapsed(), cluster.node(0).log_tail());
+        bail!("no block in {:?}:\n{}", started_at.elapsed(), cluster.node(0).log_tail());
     }
-    Ok(Seen { pace: blocks as f64 / begun.elapsed().as_secs_f64(), memory_mib: most })
+    Ok(ClusterMeasurement { pace: blocks as f64 / started_at.elapsed().as_secs_f64(), memory_mib: peak })
 }
 
-/// Raises `most` to the largest memory that it sees; goes on until it is dropped.
-async fn highest(cluster: &LocalCluster, most: &mut f64) -> eyre::Result<()> {
+/// Updates `peak` with the highest memory usage until the future is dropped.
+async fn track_peak_memory(cluster: &LocalCluster, peak: &mut f64) -> eyre::Result<()> {
     loop {
-        *most = most.max(memory(cluster)?);
+        *peak = peak.max(memory(cluster)?);
         tokio::time::sleep(SAMPLE).await;
     }
 }
 
-/// Resident memory of the node that has the most, MiB.
+/// Returns the highest resident memory of any node, in MiB.
 fn memory(cluster: &LocalCluster) -> eyre::Result<f64> {
-    let mut most: f64 = 0.0;
+    let mut peak: f64 = 0.0;
     for index in cluster.running() {
-        most = most.max(usage_of(cluster.node(index).pid()).wrap_err("a node has ended")?.resident_mib);
+        peak = peak.max(usage_of(cluster.node(index).pid()).wrap_err("a node has exited")?.resident_mib);
     }
-    Ok(most)
+    Ok(peak)
 }
 
 impl fmt::Display for HostileReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| attack | done | blocks a second before | during | MiB before | at most | after |")?;
+        writeln!(f, "| attack | operations | blocks/s before | during | MiB before | peak | after |")?;
         write!(f, "|---|---|---|---|---|---|---|")?;
-        for AttackReport { name, done, pace: [quiet, attacked], memory_mib: [before, most, after] } in &self.attacks {
-            write!(f, "\n| {name} | {done} | {quiet:.2} | {attacked:.2} | {before:.0} | {most:.0} | {after:.0} |")?;
+        for AttackReport { name, done, pace: [quiet, attacked], memory_mib: [before, peak, after] } in &self.attacks {
+            write!(f, "\n| {name} | {done} | {quiet:.2} | {attacked:.2} | {before:.0} | {peak:.0} | {after:.0} |")?;
         }
         Ok(())
     }

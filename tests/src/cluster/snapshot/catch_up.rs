@@ -1,27 +1,27 @@
-//! How fast a new node executes empty blocks that it fetches from its peers.
+//! Measures the rate at which a new node syncs empty blocks.
 use super::{BASELINE_BLOCKS_PER_SECOND, NewNode, chain, join, join_old};
 use crate::cluster::progress::Progress;
 use std::{fmt, path::Path};
 
-/// New nodes of this version and of an older one, on one chain.
+/// The sync measurements of this version and, optionally, an older one on the same chain.
 #[derive(Debug, Clone, Copy)]
 pub struct CatchUpReport {
     new: NewNode,
     old: Option<NewNode>,
 }
 
-/// Makes a chain of empty blocks, and lets a new node fetch it; then one that runs the binary `old`.
+/// Builds a chain of empty blocks and syncs it with a new node, then with a node that runs the binary `old`.
 ///
 /// # Errors
-/// One does not get to the head.
+/// Returns an error if a node does not reach the head.
 pub async fn catch_up(dir: &Path, blocks: u64, old: Option<&Path>) -> eyre::Result<CatchUpReport> {
-    let cluster = chain::start(dir, old, 0, blocks, &Progress::begin("catch-up")).await?;
+    let cluster = chain::start(dir, old, 0, blocks, &Progress::start("catch-up")).await?;
     let new = join(&cluster, &cluster.follower_options("new").arg("--syncmode").arg("full"), 0).await?;
     Ok(CatchUpReport { new, old: join_old(&cluster, old).await? })
 }
 
 impl CatchUpReport {
-    /// This version's rate over the old binary's; without one, over 800 blocks a second.
+    /// Returns the sync rate relative to that of the old binary, or to 800 blocks per second if there is none.
     pub fn speedup(&self) -> f64 {
         self.new.rate() / self.old.map_or(BASELINE_BLOCKS_PER_SECOND, |old| old.rate())
     }
@@ -29,7 +29,10 @@ impl CatchUpReport {
 
 impl fmt::Display for CatchUpReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| version | blocks | to the head | blocks/s | CPU a block | memory |\n|---|---|---|---|---|---|")?;
+        writeln!(
+            f,
+            "| version | blocks | time to sync | blocks/s | CPU per block | memory |\n|---|---|---|---|---|---|"
+        )?;
         for (name, node) in [("this", self.new)].into_iter().chain(self.old.map(|old| ("old", old))) {
             let NewNode { blocks, elapsed, memory_mib, cpu_s } = node;
             let (rate, cpu_us) = (node.rate(), cpu_s * 1e6 / blocks as f64);

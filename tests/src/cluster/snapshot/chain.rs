@@ -1,5 +1,5 @@
-//! A network with a long chain, built and certified offline with its validators' keys.
-use super::accounts::making;
+//! Starts a network on a long chain that is built and certified offline with the validators' keys.
+use super::accounts::account_creation_transactions;
 use crate::cluster::{LocalCluster, progress::Progress, steps::WAIT};
 use eyre::ensure;
 use pervade_consensus::{
@@ -11,12 +11,13 @@ use pervade_storage::StorageOptions;
 use std::{path::Path, process::Command, time::Duration};
 
 const VALIDATORS: usize = 4;
-/// Signatures of a certificate: validators decide as soon as they have so many.
+/// The number of signatures per commit certificate. Validators decide as soon as they have a quorum.
 const QUORUM: usize = 3;
-/// Transactions of a block that makes accounts: below half of its gas, so that the base fee does not rise.
+/// The number of account-creating transactions per block. They use less than half of the gas limit, so the base fee
+/// does not rise.
 const TRANSACTIONS_MAX: usize = 6;
-/// Blocks between two lines about how far it is.
-const TOLD_BLOCKS: u64 = 20_000;
+/// The number of blocks between progress lines.
+const PROGRESS_BLOCKS: u64 = 20_000;
 
 struct Candidates<I>(I);
 
@@ -25,11 +26,11 @@ impl<I: Iterator<Item = ProposalTransaction>> TransactionSource for Candidates<I
         self.0.next()
     }
 
-    fn refuse(&mut self) {}
+    fn skip_sender(&mut self) {}
 }
 
-/// Running validators of this version with so many blocks. The first make the accounts, the others are empty. The genesis
-/// file is one that the binary `old` can read.
+/// Starts validators of this version on a chain of `blocks` blocks. The first blocks create the accounts, and the rest
+/// are empty. The genesis file is compatible with the binary `old`.
 pub(super) async fn start(
     dir: &Path,
     old: Option<&Path>,
@@ -47,7 +48,7 @@ pub(super) async fn start(
     }
     cluster.start_with(&Vec::from_iter(0..VALIDATORS), &["--validator.unsigned"]).await?;
     cluster.node(0).wait_for_height(blocks + 1, WAIT).await?;
-    progress.say("the validators go on with the chain");
+    progress.print("the validators are extending the chain");
     Ok(cluster)
 }
 
@@ -64,9 +65,9 @@ fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress
         signers.push((key.address(), Secp256k1Signer::new(&key.to_bytes())?));
     }
     signers.sort_by_key(|(address, _)| *address);
-    let mut transactions = making(accounts)?.into_iter();
+    let mut transactions = account_creation_transactions(accounts)?.into_iter();
     let needed = transactions.len().div_ceil(TRANSACTIONS_MAX) as u64;
-    ensure!(blocks >= needed, "--blocks: {accounts} accounts need at least {needed}");
+    ensure!(blocks >= needed, "--blocks must be at least {needed} to create {accounts} accounts");
     for height in 1..=blocks {
         let attributes =
             ProposalAttributes { timestamp, proposer: signers[height as usize % QUORUM].0, time_max: Duration::MAX };
@@ -82,11 +83,11 @@ fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress
             .collect();
         let certificate = CommitCertificate { height, round: 0, block_hash, signatures };
         ledger.commit_unsynced(executed, Some(&certificate.encoded().into()))?;
-        if height % TOLD_BLOCKS == 0 {
-            progress.say(format_args!("{height} of {blocks} blocks are made"));
+        if height % PROGRESS_BLOCKS == 0 {
+            progress.print(format_args!("built {height} of {blocks} blocks"));
         }
     }
     ledger.sync()?;
-    // Or four validators would compact their copies during the measurement.
-    Ok(ledger.storage().settle()?)
+    // Compact now, so that the four validators do not compact their copies during the measurement.
+    Ok(ledger.storage().flush_and_compact()?)
 }

@@ -1,8 +1,8 @@
-//! [`Tap`]: stands between nodes and their signer, and records every request and every signature.
+//! A proxy between nodes and their remote signer that records every request and signature.
 use alloy_primitives::{B256, Bytes};
 use alloy_rlp::RlpDecodable;
 use parking_lot::Mutex;
-use pervade_consensus::{ChainIdentity, Statement, record::SignedStep};
+use pervade_consensus::{ChainIdentity, Statement, sign_state::SignedStep};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -15,31 +15,31 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Height, round and step.
-type Place = (u64, u32, SignedStep);
+/// A height, round and step.
+type SigningPosition = (u64, u32, SignedStep);
 
-/// What has passed.
+/// The requests and signatures that have passed through the proxy.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
-    /// The nodes that asked in each round of a height.
-    pub(super) askers: BTreeMap<(u64, u32), BTreeSet<usize>>,
-    /// Digests of the statements that were asked for.
-    pub(super) asked: BTreeMap<Place, BTreeSet<B256>>,
-    /// Digests of those that were signed.
-    pub(super) signed: BTreeMap<Place, BTreeSet<B256>>,
+    /// The nodes that requested a signature, by height and round.
+    pub(super) requesters: BTreeMap<(u64, u32), BTreeSet<usize>>,
+    /// The digests of the statements whose signature was requested.
+    pub(super) requested: BTreeMap<SigningPosition, BTreeSet<B256>>,
+    /// The digests of the statements that were signed.
+    pub(super) signed: BTreeMap<SigningPosition, BTreeSet<B256>>,
 }
 
-/// Forwards the signer's protocol unchanged.
+/// A proxy that forwards the remote signer protocol unchanged.
 #[derive(Clone)]
 pub(super) struct Tap {
     pub(super) chain: ChainIdentity,
-    /// The signer's socket file.
+    /// The path of the signer's Unix socket.
     pub(super) signer: PathBuf,
     pub(super) traffic: Arc<Mutex<Traffic>>,
 }
 
 #[derive(RlpDecodable)]
-struct Request {
+struct TappedRequest {
     _version: u8,
     _kind: u8,
     _last: B256,
@@ -47,19 +47,19 @@ struct Request {
 }
 
 #[derive(RlpDecodable)]
-struct Answer {
-    /// 0: done.
+struct TappedResponse {
+    /// The status code, which is 0 on success.
     code: u8,
     _content: Bytes,
 }
 
 impl Tap {
-    /// Listens for one node at a socket file, until `tasks` is dropped.
+    /// Listens for one node on a Unix socket until `tasks` is dropped.
     pub(super) fn listen(&self, node: usize, socket: &Path, tasks: &mut JoinSet<()>) -> io::Result<()> {
         let (tap, listener) = (self.clone(), UnixListener::bind(socket)?);
         tasks.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                // It ends with an error when either side is killed.
+                // The task ends with an error when either side is killed.
                 tokio::spawn(tap.clone().forward(node, stream));
             }
         });
@@ -71,20 +71,20 @@ impl Tap {
         loop {
             let request = receive(&mut stream).await?;
             send(&mut signer, &request).await?;
-            let answer = receive(&mut signer).await?;
-            self.record(node, &alloy_rlp::decode_exact(&request)?, &alloy_rlp::decode_exact(&answer)?);
-            send(&mut stream, &answer).await?;
+            let response = receive(&mut signer).await?;
+            self.record(node, &alloy_rlp::decode_exact(&request)?, &alloy_rlp::decode_exact(&response)?);
+            send(&mut stream, &response).await?;
         }
     }
 
-    fn record(&self, node: usize, request: &Request, answer: &Answer) {
+    fn record(&self, node: usize, request: &TappedRequest, response: &TappedResponse) {
         let Ok(statement) = Statement::parse(&request.content, &self.chain) else { return };
-        let Some(place) = statement.place() else { return };
+        let Some(position) = statement.position() else { return };
         let (digest, mut traffic) = (statement.digest(&self.chain), self.traffic.lock());
-        traffic.askers.entry((place.0, place.1)).or_default().insert(node);
-        traffic.asked.entry(place).or_default().insert(digest);
-        if answer.code == 0 {
-            traffic.signed.entry(place).or_default().insert(digest);
+        traffic.requesters.entry((position.0, position.1)).or_default().insert(node);
+        traffic.requested.entry(position).or_default().insert(digest);
+        if response.code == 0 {
+            traffic.signed.entry(position).or_default().insert(digest);
         }
     }
 }

@@ -1,25 +1,25 @@
-//! Starts again with neither log nor signing record whenever it likes: it has never signed, and is locked on nothing.
-use super::{Adversary, Sent, Tools, wire};
-use crate::sim::coverage::Path;
+//! The amnesia attack.
+use super::{Adversary, AdversaryContext, Outgoing, wire};
+use crate::sim::coverage::CoveragePoint;
 use bytes::Bytes;
 use pervade_consensus::{Topic, VoteKind};
 
-/// See the module.
+/// An adversary that randomly restarts without its WAL and sign state, and so forgets its signatures and its lock.
 pub struct Amnesia;
 
 impl Adversary for Amnesia {
-    fn forgets(&mut self, tools: &mut Tools<'_>) -> bool {
-        let forgets = tools.random.per_mille(200);
-        if forgets {
-            tools.coverage.hit(Path::Amnesia);
+    fn discards_state(&mut self, context: &mut AdversaryContext<'_>) -> bool {
+        let discards_state = context.random.per_mille(200);
+        if discards_state {
+            context.coverage.hit(CoveragePoint::Amnesia);
         }
-        forgets
+        discards_state
     }
 
-    /// Votes for whatever is proposed, whatever it was locked on.
-    fn hear(&mut self, tools: &mut Tools<'_>, topic: Topic, bytes: &Bytes) -> Vec<Sent> {
-        let Some(proposal) = wire::proposal(bytes).filter(|_| tools.random.per_mille(200)) else { return Vec::new() };
-        let vote = wire::sign_vote(tools, VoteKind::Prevote, proposal.height, proposal.round, proposal.block_hash);
-        vec![Sent::all(topic, wire::vote_message(&vote))]
+    /// Sometimes prevotes for a received proposal regardless of its lock.
+    fn on_message(&mut self, context: &mut AdversaryContext<'_>, topic: Topic, bytes: &Bytes) -> Vec<Outgoing> {
+        let Some(proposal) = wire::proposal(bytes).filter(|_| context.random.per_mille(200)) else { return Vec::new() };
+        let vote = wire::sign_vote(context, VoteKind::Prevote, proposal.height, proposal.round, proposal.block_hash);
+        vec![Outgoing::all(topic, wire::vote_message(&vote))]
     }
 }

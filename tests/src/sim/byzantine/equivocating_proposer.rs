@@ -1,57 +1,58 @@
-//! Proposes two blocks in one round, each to one half, and votes for both. Some hear of both.
-use super::{Adversary, Another, Candidate, Sent, Tools, wire};
-use crate::sim::coverage::Path;
+//! Equivocation by a proposer.
+use super::{Adversary, AdversaryContext, Candidate, Outgoing, SecondBlock, wire};
+use crate::sim::coverage::CoveragePoint;
 use bytes::Bytes;
 use pervade_consensus::{Topic, VoteKind};
 
-/// Of those who are told of the one block, so many of a thousand are told of the other too.
-const HEARS_BOTH_PER_MILLE: u64 = 300;
+/// The probability, per mille, that a recipient of the first block also receives the second.
+const RECEIVES_BOTH_PER_MILLE: u64 = 300;
 
-/// See the module.
+/// An adversary that proposes a different block to each half of the nodes in one round, and votes for both.
 #[derive(Default)]
 pub struct EquivocatingProposer {
-    /// Block that the machine proposes, and the other one.
+    /// The block that the state machine proposes, and the conflicting block.
     blocks: Option<(Candidate, Candidate)>,
 }
 
 impl Adversary for EquivocatingProposer {
-    fn another_block(&self) -> Option<Another> {
-        Some(Another::Later)
+    fn second_block(&self) -> Option<SecondBlock> {
+        Some(SecondBlock::Later)
     }
 
-    fn build(&mut self, _: &mut Tools<'_>, built: Candidate, other: Option<Candidate>) -> Candidate {
+    fn build(&mut self, _: &mut AdversaryContext<'_>, built: Candidate, other: Option<Candidate>) -> Candidate {
         self.blocks = other.filter(|other| other.0 != built.0).map(|other| (built.clone(), other));
         built
     }
 
-    fn publish(&mut self, tools: &mut Tools<'_>, topic: Topic, bytes: Bytes) -> Vec<Sent> {
+    fn publish(&mut self, context: &mut AdversaryContext<'_>, topic: Topic, bytes: Bytes) -> Vec<Outgoing> {
         let proposal = wire::proposal(&bytes);
         let Some((proposal, (built, other))) = proposal.zip(self.blocks.as_ref()) else {
-            return vec![Sent::all(topic, bytes)];
+            return vec![Outgoing::all(topic, bytes)];
         };
         if proposal.block_hash != built.0 {
-            return vec![Sent::all(topic, bytes)];
+            return vec![Outgoing::all(topic, bytes)];
         }
-        tools.coverage.hit(Path::EquivocatingProposer);
+        context.coverage.hit(CoveragePoint::EquivocatingProposer);
         let (height, round) = (proposal.height, proposal.round);
-        let vote = |kind| (Topic::Consensus, wire::vote_message(&wire::sign_vote(tools, kind, height, round, other.0)));
-        let proposal = wire::proposal_message(&wire::sign_proposal(tools, height, round, other.0));
+        let vote =
+            |kind| (Topic::Consensus, wire::vote_message(&wire::sign_vote(context, kind, height, round, other.0)));
+        let proposal = wire::proposal_message(&wire::sign_proposal(context, height, round, other.0));
         let messages = [
             (Topic::Consensus, proposal),
-            (Topic::BlockParts, wire::single_part(tools, height, round, other.0, &other.1)),
+            (Topic::BlockParts, wire::single_part(context, height, round, other.0, &other.1)),
             vote(VoteKind::Prevote),
             vote(VoteKind::Precommit),
         ];
-        let (first, mut second) = tools.halves();
+        let (first, mut second) = context.halves();
         let mut sent = Vec::new();
         for to in first {
-            sent.push(Sent::one(to, topic, bytes.clone()));
-            if tools.random.per_mille(HEARS_BOTH_PER_MILLE) {
+            sent.push(Outgoing::one(to, topic, bytes.clone()));
+            if context.random.per_mille(RECEIVES_BOTH_PER_MILLE) {
                 second.push(to);
             }
         }
         for to in second {
-            sent.extend(messages.iter().map(|(topic, message)| Sent::one(to, *topic, message.clone())));
+            sent.extend(messages.iter().map(|(topic, message)| Outgoing::one(to, *topic, message.clone())));
         }
         sent
     }

@@ -1,19 +1,20 @@
-//! Proposes blocks that pay another validator: good ones, if the other had proposed them.
-use super::{Adversary, Another, Candidate, Tools};
-use crate::sim::coverage::Path;
+//! Blocks with the wrong fee recipient.
+use super::{Adversary, AdversaryContext, Candidate, SecondBlock};
+use crate::sim::coverage::CoveragePoint;
 
-/// See the module.
+/// An adversary that proposes blocks that pay another validator. The blocks would be valid if that validator had
+/// proposed them.
 pub struct FalseBeneficiary;
 
 impl Adversary for FalseBeneficiary {
-    fn another_block(&self) -> Option<Another> {
-        Some(Another::PaysTheNext)
+    fn second_block(&self) -> Option<SecondBlock> {
+        Some(SecondBlock::PaysNextValidator)
     }
 
-    fn build(&mut self, tools: &mut Tools<'_>, built: Candidate, other: Option<Candidate>) -> Candidate {
-        match other.filter(|_| tools.random.per_mille(600)) {
+    fn build(&mut self, context: &mut AdversaryContext<'_>, built: Candidate, other: Option<Candidate>) -> Candidate {
+        match other.filter(|_| context.random.per_mille(600)) {
             Some(other) => {
-                tools.coverage.hit(Path::FalseBeneficiary);
+                context.coverage.hit(CoveragePoint::FalseBeneficiary);
                 other
             }
             None => built,

@@ -1,7 +1,7 @@
-//! Nodes that lie. Each runs the production machine, and an [`Adversary`] between it and the network.
+//! Byzantine nodes. Each one runs the production state machine, with an [`Adversary`] between it and the network.
 //!
-//! An adversary has its own key and no other, sees what its node receives, and decides who gets what. What it needs of the
-//! wire format it writes by itself: see [`wire`].
+//! An adversary has only its own key. It sees the messages that its node receives, and controls which messages each
+//! peer gets. Adversaries encode messages independently of the production code, using [`wire`].
 mod amnesia;
 mod bad_signatures;
 mod colluder;
@@ -19,33 +19,33 @@ use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_consensus::{ChainIdentity, Signature, Signer, Topic, signing::digest};
 
-/// What a lying node does.
+/// The behavior of a Byzantine node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum AdversaryKind {
     /// Proposes two blocks in one round.
     EquivocatingProposer,
     /// Votes for two blocks in one step.
     EquivocatingVoter,
-    /// Proposes blocks whose state root is not theirs.
+    /// Proposes blocks with an incorrect state root.
     InvalidStateRoot,
-    /// Keeps parts of its blocks from some, or from all.
+    /// Withholds block parts from some or all peers.
     WithheldParts,
-    /// Breaks its signatures, and forges others'.
+    /// Corrupts its own signatures and forges those of other validators.
     BadSignatures,
-    /// Forgets what it has signed, and what it is locked on.
+    /// Forgets its signatures and its lock.
     Amnesia,
-    /// Votes for rounds and heights that are not there yet.
+    /// Votes for future rounds and heights.
     FutureRounds,
-    /// Sends anything.
+    /// Sends malformed messages.
     Garbage,
-    /// Proposes blocks that pay somebody else.
+    /// Proposes blocks that pay another validator.
     FalseBeneficiary,
-    /// Proposes two blocks to two halves, and votes for both, together with others of its kind.
+    /// Sends a different block to each half of the nodes and votes for both, together with the other colluders.
     Colluder,
 }
 
-impl Kind {
-    /// All of them.
+impl AdversaryKind {
+    /// All kinds of adversaries.
     pub const ALL: [Self; 10] = [
         Self::EquivocatingProposer,
         Self::EquivocatingVoter,
@@ -59,7 +59,7 @@ impl Kind {
         Self::Colluder,
     ];
 
-    /// The adversary.
+    /// Creates an adversary of this kind.
     pub fn adversary(self) -> Box<dyn Adversary> {
         match self {
             Self::EquivocatingProposer => Box::<equivocating_proposer::EquivocatingProposer>::default(),
@@ -76,62 +76,62 @@ impl Kind {
     }
 }
 
-/// What an adversary has at hand.
-pub struct Tools<'a> {
-    /// Its dice.
+/// The resources available to an adversary.
+pub struct AdversaryContext<'a> {
+    /// The run's random number generator.
     pub random: &'a mut Random,
-    /// To tell what it did.
+    /// The counters in which the adversary records its actions.
     pub coverage: &'a mut Coverage,
-    /// Its key.
+    /// The adversary's own key.
     pub key: &'a ValidatorKey,
-    /// Signs with that key.
+    /// The signer for that key.
     pub signer: &'a dyn Signer,
-    /// The chain that signatures are for.
+    /// The chain identity that signatures commit to.
     pub chain: ChainIdentity,
-    /// Number of nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Its own place among them.
+    /// The ID of the adversary's node.
     pub own: usize,
-    /// Places of all [`Kind::Colluder`]s.
-    pub accomplices: &'a [usize],
+    /// The IDs of all [`AdversaryKind::Colluder`] nodes.
+    pub colluders: &'a [usize],
 }
 
-/// Something that goes to somebody.
+/// A message that an adversary sends.
 #[derive(Debug, Clone)]
-pub struct Sent {
-    /// To this node; `None`: to all.
+pub struct Outgoing {
+    /// The recipient, or `None` for a broadcast.
     pub to: Option<usize>,
-    /// Where.
+    /// The gossip topic.
     pub topic: Topic,
-    /// The message.
+    /// The encoded message.
     pub bytes: Bytes,
 }
 
-impl Sent {
-    /// To all.
+impl Outgoing {
+    /// Creates a message to all nodes.
     pub fn all(topic: Topic, bytes: impl Into<Bytes>) -> Self {
         Self { to: None, topic, bytes: bytes.into() }
     }
 
-    /// To one.
+    /// Creates a message to one node.
     pub fn one(to: usize, topic: Topic, bytes: impl Into<Bytes>) -> Self {
         Self { to: Some(to), topic, bytes: bytes.into() }
     }
 }
 
-impl Tools<'_> {
-    /// Its signature of a message.
+impl AdversaryContext<'_> {
+    /// Signs a message with the adversary's key.
     pub fn sign(&self, message: &[u8]) -> Signature {
         self.signer.sign(digest(message))
     }
 
-    /// The other nodes.
+    /// Returns the IDs of the other nodes.
     pub fn others(&self) -> impl Iterator<Item = usize> + use<> {
         let own = self.own;
         (0..self.nodes).filter(move |node| *node != own)
     }
 
-    /// The other nodes in two halves, drawn anew each time.
+    /// Splits the other nodes into two random halves.
     pub fn halves(&mut self) -> (Vec<usize>, Vec<usize>) {
         let mut others: Vec<_> = self.others().collect();
         self.random.shuffle(&mut others);
@@ -140,52 +140,52 @@ impl Tools<'_> {
     }
 }
 
-/// A block that an adversary has at its turn: hash and bytes.
+/// The hash and encoding of a block that an adversary can propose.
 pub type Candidate = (B256, Bytes);
 
-/// A second block that follows the same parent.
+/// The kind of second block that an adversary requests on the same parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Another {
-    /// A second later, and empty.
+pub enum SecondBlock {
+    /// An empty block whose timestamp is one second later.
     Later,
-    /// That pays the node at the next place.
-    PaysTheNext,
+    /// A block that pays the validator with the next node ID.
+    PaysNextValidator,
 }
 
-/// Stands between the machine of its node and the network. What it leaves out is as an honest node does it.
+/// An interceptor between a node's state machine and the network. The default methods behave like an honest node.
 pub trait Adversary: Send {
-    /// What is sent instead of a message that the machine publishes.
-    fn publish(&mut self, _tools: &mut Tools<'_>, topic: Topic, bytes: Bytes) -> Vec<Sent> {
-        vec![Sent::all(topic, bytes)]
+    /// Returns the messages to send in place of one that the state machine publishes.
+    fn publish(&mut self, _context: &mut AdversaryContext<'_>, topic: Topic, bytes: Bytes) -> Vec<Outgoing> {
+        vec![Outgoing::all(topic, bytes)]
     }
 
-    /// It hears a message. What does it say to that?
-    fn hear(&mut self, _tools: &mut Tools<'_>, _topic: Topic, _bytes: &Bytes) -> Vec<Sent> {
+    /// Returns the messages to send in reaction to a received message.
+    fn on_message(&mut self, _context: &mut AdversaryContext<'_>, _topic: Topic, _bytes: &Bytes) -> Vec<Outgoing> {
         Vec::new()
     }
 
-    /// The second block that it wants at its turn, if any.
-    fn another_block(&self) -> Option<Another> {
+    /// Returns the kind of second block to build in the adversary's proposer slots, if any.
+    fn second_block(&self) -> Option<SecondBlock> {
         None
     }
 
-    /// The block that it proposes instead of the one it has built. `other` is the second one.
-    fn build(&mut self, _tools: &mut Tools<'_>, built: Candidate, _other: Option<Candidate>) -> Candidate {
+    /// Returns the block to propose in place of `built`. `other` is the requested second block.
+    fn build(&mut self, _context: &mut AdversaryContext<'_>, built: Candidate, _other: Option<Candidate>) -> Candidate {
         built
     }
 
-    /// Whether its node takes every block for valid, so that it votes for what it made up.
-    fn is_gullible(&self) -> bool {
+    /// Returns whether the node treats every block as valid, so that it votes for its own invalid blocks.
+    fn accepts_any_block(&self) -> bool {
         false
     }
 
-    /// What it answers to a request for blocks, instead of `answer`; `None`: nothing.
-    fn respond(&mut self, _tools: &mut Tools<'_>, answer: Bytes) -> Option<Bytes> {
-        Some(answer)
+    /// Returns the response to send to a block request in place of `response`, or `None` to send nothing.
+    fn respond(&mut self, _context: &mut AdversaryContext<'_>, response: Bytes) -> Option<Bytes> {
+        Some(response)
     }
 
-    /// Whether it forgets log and signing record now: asked at every block.
-    fn forgets(&mut self, _tools: &mut Tools<'_>) -> bool {
+    /// Returns whether the node now discards its WAL and sign state. This is called after every decision.
+    fn discards_state(&mut self, _context: &mut AdversaryContext<'_>) -> bool {
         false
     }
 }

@@ -1,23 +1,23 @@
-//! Proposes, and keeps parts of the block from some or from all.
-use super::{Adversary, Sent, Tools, wire};
-use crate::sim::coverage::Path;
+//! Withheld block parts.
+use super::{Adversary, AdversaryContext, Outgoing, wire};
+use crate::sim::coverage::CoveragePoint;
 use bytes::Bytes;
 use pervade_consensus::Topic;
 
-/// See the module.
+/// An adversary that proposes a block but withholds its parts from some or all peers.
 pub struct WithheldParts;
 
 impl Adversary for WithheldParts {
-    fn publish(&mut self, tools: &mut Tools<'_>, topic: Topic, bytes: Bytes) -> Vec<Sent> {
+    fn publish(&mut self, context: &mut AdversaryContext<'_>, topic: Topic, bytes: Bytes) -> Vec<Outgoing> {
         if wire::kind(&bytes) != Some(wire::PART) {
-            return vec![Sent::all(topic, bytes)];
+            return vec![Outgoing::all(topic, bytes)];
         }
-        tools.coverage.hit(Path::WithheldParts);
-        if tools.random.per_mille(300) {
+        context.coverage.hit(CoveragePoint::WithheldParts);
+        if context.random.per_mille(300) {
             return Vec::new();
         }
-        let favoured = tools.random.below(1 << tools.nodes);
-        let told = tools.others().filter(|to| favoured >> to & 1 == 1);
-        told.map(|to| Sent::one(to, topic, bytes.clone())).collect()
+        let favored = context.random.below(1 << context.nodes);
+        let recipients = context.others().filter(|to| favored >> to & 1 == 1);
+        recipients.map(|to| Outgoing::one(to, topic, bytes.clone())).collect()
     }
 }

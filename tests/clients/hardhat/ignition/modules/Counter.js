@@ -1,4 +1,4 @@
-// Two transactions, the second on the first one's contract.
+// Deploys a contract and then calls it.
 import { buildModule } from '@nomicfoundation/hardhat-ignition/modules';
 
 export default buildModule('Counter', (module) => {

@@ -1,0 +1,29 @@
+# Runs the tests for every pull request and every push to main. The release workflow calls it too.
+name: test
+on:
+  pull_request:
+  push:
+    branches: [main]
+  workflow_call:
+permissions:
+  contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: rust:1.95.0-bookworm
+      # The tests create network and mount namespaces.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      # The checkout belongs to a different user than the one in the container.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: taiki-e/install-action@nextest
+      - run: bash .ci/run

@@ -1,0 +1,128 @@
+//! The account with which commands send transactions through a node.
+use crate::remote::{Remote, describe_error};
+use alloy_primitives::{Address, Bytes, TxKind, U64, U256};
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use clap::Args;
+use pervade_chainspec::params::{DEV_CHAIN_ID, THINGS_ADDRESS};
+use pervade_client::{Call, ClientError, PricingPolicy, Secp256k1Key, TransactionSender};
+use pervade_node::{NodeError, dev::mnemonic_accounts, keys};
+use serde_json::{Value, json};
+use std::{
+    path::PathBuf,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+/// The maximum time to wait for a transaction to be included.
+const BLOCK_TIME_MAX: Duration = Duration::from_secs(90);
+/// Twice the base fee, and 20% more gas than estimated.
+const PRICING: PricingPolicy = PricingPolicy { gas_margin_divisor: 5, ..PricingPolicy::DEFAULT };
+
+/// The node to connect to and the account to send from.
+#[derive(Debug, Clone, Args)]
+pub struct AccountArgs {
+    /// JSON-RPC URL of the node, which must serve the eth and pervade namespaces
+    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    pub rpc: String,
+    /// Keystore (version 3) of the sending account. On a development chain, defaults to the first funded account, or to
+    /// the validator's account for votes with --dev
+    #[arg(long, env = "PERVADE_KEY", value_name = "FILE")]
+    pub key: Option<PathBuf>,
+    /// File whose first line is the keystore password. Without it, the password is prompted for
+    #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
+    pub password: Option<PathBuf>,
+}
+
+/// A signing account with a connection to a node.
+#[derive(Debug)]
+pub struct Account {
+    /// The node through which the account sends.
+    pub node: Remote,
+    signer: pervade_client::Account<Secp256k1Key>,
+}
+
+impl Account {
+    /// Fetches the chain ID from the node and opens the keystore.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails, if the keystore cannot be opened, or if `--key` is missing outside a
+    /// development chain.
+    pub async fn open(args: &AccountArgs) -> Result<Self, NodeError> {
+        let node = Remote::new(&args.rpc);
+        let chain_id: u64 = node.call::<U64>("eth_chainId", json!([])).await?.to();
+        let key = match &args.key {
+            Some(key) => keys::read_keystore(key, &keys::read_password(args.password.as_deref())?)?,
+            None if chain_id == DEV_CHAIN_ID => mnemonic_accounts(1)?.remove(0),
+            None => {
+                let reason =
+                    "is missing; pass the keystore of the sending account (create one with `pervade keys new`)".into();
+                return Err(NodeError::Setting { setting: "key", reason });
+            }
+        };
+        Self::new(node, &key, chain_id)
+    }
+
+    /// Creates an account from a key that is already loaded.
+    ///
+    /// # Errors
+    /// Returns an error if the request for the chain ID fails.
+    pub async fn with_key(node: Remote, key: PrivateKeySigner) -> Result<Self, NodeError> {
+        let chain_id = node.call::<U64>("eth_chainId", json!([])).await?.to();
+        Self::new(node, &key, chain_id)
+    }
+
+    /// Returns the account's address.
+    pub fn address(&self) -> Address {
+        self.signer.address()
+    }
+
+    /// Calls a contract function from this account at the latest block, without sending a transaction.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or the call reverts.
+    pub async fn view<C: SolCall>(&self, to: Address, call: &C) -> Result<C::Return, NodeError> {
+        self.node.view(Some(self.address()), to, call).await
+    }
+
+    /// Calls a contract function in a transaction and waits for its inclusion. The return value comes from a dry run
+    /// before sending.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::transact`].
+    pub async fn send<C: SolCall>(&self, to: Address, call: &C) -> Result<C::Return, NodeError> {
+        let returned = self.view(to, call).await?;
+        self.transact(to, U256::ZERO, call.abi_encode().into()).await?;
+        Ok(returned)
+    }
+
+    /// Sends a transaction, waits for its inclusion and returns its JSON receipt.
+    ///
+    /// # Errors
+    /// Returns an error if the transaction reverts, cannot be paid for or is not included in time.
+    pub async fn transact(&self, to: Address, value: U256, input: Bytes) -> Result<Value, NodeError> {
+        // Estimate at the current time, because the latest block of an idle chain can be old.
+        let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
+        let failed = |error: ClientError| self.node.error(describe_error(&error, to == THINGS_ADDRESS));
+        let client = self.node.client(BLOCK_TIME_MAX)?;
+        let sender = TransactionSender::new(&client, PRICING);
+        let mut call = Call { to: TxKind::Call(to), value, input, gas_limit: 0 };
+        call.gas_limit = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
+        let fees = sender.suggested_fees().await.map_err(failed)?;
+        let signed = sender.sign(&self.signer, &call, fees).await.map_err(failed)?;
+        let receipt = sender.submit_and_wait(&signed.raw).await.map_err(failed)?;
+        match receipt["status"].as_str() {
+            Some("0x1") => Ok(receipt),
+            _ => Err(self.node.error(format!("transaction {} reverted", receipt["transactionHash"]))),
+        }
+    }
+
+    /// Returns the SDK account, for callers that sign many transactions and manage the nonces themselves.
+    pub const fn signer(&self) -> &pervade_client::Account<Secp256k1Key> {
+        &self.signer
+    }
+
+    fn new(node: Remote, key: &PrivateKeySigner, chain_id: u64) -> Result<Self, NodeError> {
+        let signer = pervade_client::Account::new(Secp256k1Key::new(&key.to_bytes())?, chain_id)?;
+        Ok(Self { node, signer })
+    }
+}

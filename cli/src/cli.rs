@@ -1,0 +1,159 @@
+//! The top-level command line arguments.
+use crate::commands::{
+    admin::AdminCommand,
+    datadir::DatadirCommand,
+    device::DeviceCommand,
+    devnet::DevnetArgs,
+    export::ExportArgs,
+    gateway::GatewayArgs,
+    genesis::{CheckArgs, NewArgs},
+    governance::GovernanceCommand,
+    import::ImportArgs,
+    keys::KeysCommand,
+    mapping::MappingCommand,
+    new_contract::NewContractArgs,
+    node::NodeArgs,
+    reference::{CompletionsArgs, ManArgs},
+    signer::SignerArgs,
+    snapshot::SnapshotCommand,
+    status::StatusArgs,
+    tables::TablesCommand,
+    testnet::TestnetCommand,
+    thing::{ThingCommand, fleet::FleetCommand},
+    verify::VerifyArgs,
+};
+use clap::{ArgAction, Parser, Subcommand};
+use pervade_node::config::{LogOptions, VerbosityOptions};
+
+/// Pervade, an EVM-compatible blockchain node for IoT networks.
+///
+/// Many flags can also be set through environment variables, such as PERVADE_HTTP_PORT for --http.port. `pervade node`
+/// additionally reads a TOML file, where that flag is `port` in the `[http]` section. The command line takes precedence
+/// over the environment, and the environment over the file.
+#[derive(Debug, Parser)]
+#[command(name = "pervade", version = env!("PERVADE_VERSION"), propagate_version = true, max_term_width = 120)]
+pub struct Cli {
+    /// The subcommand to run.
+    #[command(subcommand)]
+    pub command: Command,
+    /// The log format and destination.
+    #[command(flatten)]
+    pub log: LogOptions,
+    /// The log verbosity.
+    #[command(flatten)]
+    pub verbosity: VerbosityOptions,
+    /// Increase the log level; use -vv for trace
+    #[arg(short = 'v', action = ArgAction::Count, global = true, help_heading = "Logging")]
+    pub verbose: u8,
+}
+
+/// The subcommands of `pervade`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Run a node
+    Node(Box<NodeArgs>),
+    /// Run a local network with several validators
+    Devnet(DevnetArgs),
+    /// Run a gateway, which executes on-chain requests against devices and forwards their messages to the chain
+    Gateway(GatewayArgs),
+    /// Run a remote signer, which holds a validator's key and protects it against double signing
+    Signer(SignerArgs),
+    /// Generate the keys and configuration for a network of validators
+    #[command(subcommand)]
+    Testnet(TestnetCommand),
+    /// Show the status of a running node
+    Status(StatusArgs),
+    /// Verify a node's head block, starting from genesis or a trusted block
+    Verify(VerifyArgs),
+    /// Import blocks from an RLP file
+    Import(ImportArgs),
+    /// Export blocks to an RLP file
+    Export(ExportArgs),
+    /// Export or import a verifiable state snapshot, for backups and new nodes
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    /// Create and check genesis files
+    #[command(subcommand)]
+    Genesis(GenesisCommand),
+    /// Manage a running node: peers, log level and settings
+    #[command(subcommand)]
+    Admin(AdminCommand),
+    /// Propose and vote on changes to validators, gateways, parameters and permissions
+    #[command(subcommand)]
+    Governance(GovernanceCommand),
+    /// Create, import and inspect keys
+    #[command(subcommand)]
+    Keys(KeysCommand),
+    /// Act as a device: manage its key, register it, publish messages and verify chain state
+    #[command(subcommand)]
+    Device(DeviceCommand),
+    /// Inspect, check, prune and reindex a data directory
+    #[command(subcommand)]
+    Datadir(DatadirCommand),
+    /// Generate Solidity code for Contract Database tables
+    #[command(subcommand)]
+    Tables(TablesCommand),
+    /// Manage things as their owner: add them to the registry, grant access and watch their data
+    #[command(subcommand)]
+    Thing(ThingCommand),
+    /// Manage fleets: groups of similar devices that share one subscription
+    #[command(subcommand)]
+    Fleet(FleetCommand),
+    /// Create, test and publish mappings, which decode device payloads
+    #[command(subcommand)]
+    Mapping(MappingCommand),
+    /// Print a shell completion script
+    Completions(CompletionsArgs),
+    /// Generate a manual page for each command
+    Man(ManArgs),
+    /// Create a project with an example contract and a test that uses a mock thing
+    NewContract(NewContractArgs),
+}
+
+/// The subcommands of `pervade genesis`.
+#[derive(Debug, Subcommand)]
+pub enum GenesisCommand {
+    /// Create the genesis file of a new network
+    New(NewArgs),
+    /// Validate a genesis file and print its hash and state root
+    Check(CheckArgs),
+}
+
+impl Cli {
+    /// Returns `--verbosity` plus one level for each `-v`, starting from 3 by default. Returns `None` if neither flag
+    /// is given.
+    pub fn verbosity(&self) -> Option<u8> {
+        match (self.verbosity.verbosity, self.verbose) {
+            (level, 0) => level,
+            (level, more) => Some(level.unwrap_or(3).saturating_add(more).min(5)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::CommandFactory;
+
+    #[test]
+    fn command_definition_is_valid() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn environment_variables_match_flag_names() {
+        let command = Cli::command();
+        let node = command.find_subcommand("node").unwrap();
+        for arg in node.get_arguments().filter(|arg| arg.get_env().is_some()) {
+            let expected = format!("PERVADE_{}", arg.get_long().unwrap().replace(['.', '-'], "_").to_uppercase());
+            assert_eq!(arg.get_env().unwrap().to_str(), Some(expected.as_str()));
+        }
+    }
+
+    #[test]
+    fn logging_flags_are_accepted_before_and_after_subcommand() {
+        for line in [["pervade", "-v", "node", "--dev"], ["pervade", "node", "--dev", "-v"]] {
+            assert_eq!(Cli::try_parse_from(line).unwrap().verbosity(), Some(4));
+        }
+    }
+}

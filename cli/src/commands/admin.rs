@@ -1,0 +1,204 @@
+//! `pervade admin`: manages a running node over its IPC socket (`--ipcpath`).
+use super::print_field;
+use crate::remote::describe_error;
+use clap::{Args, Subcommand};
+use jsonrpsee::core::client::{ClientBuilder, ReceivedMessage, TransportReceiverT, TransportSenderT};
+use pervade_client::rpc;
+use pervade_node::NodeError;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        UnixStream,
+        unix::{OwnedReadHalf, OwnedWriteHalf},
+    },
+};
+
+/// The default socket paths: in a directory created by `pervade testnet`, and for the packaged systemd service.
+const SOCKETS: [&str; 2] = ["pervade.ipc", "/run/pervade/pervade.ipc"];
+/// The maximum time to wait for a response.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
+/// The maximum size of a response in bytes.
+const RESPONSE_BYTES_MAX: u64 = 4 << 20;
+
+/// The subcommands of `pervade admin`.
+#[derive(Debug, Subcommand)]
+pub enum AdminCommand {
+    /// List the connected peers and their addresses
+    Peers(SocketArgs),
+    /// Add a trusted peer until the node restarts; use the `trusted-peers` setting to make it permanent
+    AddPeer(AddPeerArgs),
+    /// Disconnect from a peer and remove it from the known peers
+    RemovePeer(RemovePeerArgs),
+    /// Set the log level until the node restarts or reloads its settings
+    LogLevel(LogLevelArgs),
+    /// Reload the settings, like SIGHUP, and report what changed and what needs a restart
+    Reload(SocketArgs),
+}
+
+/// The location of the node's IPC socket.
+#[derive(Debug, Args)]
+pub struct SocketArgs {
+    /// IPC socket of the node [default: pervade.ipc in the current directory, or else /run/pervade/pervade.ipc]
+    #[arg(long, env = "PERVADE_IPCPATH", value_name = "FILE")]
+    pub ipcpath: Option<PathBuf>,
+}
+
+impl SocketArgs {
+    fn path(&self) -> PathBuf {
+        let existing = SOCKETS.into_iter().find(|path| Path::new(path).exists()).unwrap_or(SOCKETS[0]);
+        self.ipcpath.clone().unwrap_or_else(|| existing.into())
+    }
+}
+
+/// Arguments of `pervade admin add-peer`.
+#[derive(Debug, Args)]
+pub struct AddPeerArgs {
+    /// Multiaddress of the peer, such as /dns/a.example.org/tcp/30303/p2p/ID
+    #[arg(value_name = "ADDRESS")]
+    pub address: String,
+    /// The node's IPC socket.
+    #[command(flatten)]
+    pub socket: SocketArgs,
+}
+
+/// Arguments of `pervade admin remove-peer`.
+#[derive(Debug, Args)]
+pub struct RemovePeerArgs {
+    /// Peer ID, as shown by `pervade admin peers`
+    #[arg(value_name = "ID")]
+    pub peer_id: String,
+    /// The node's IPC socket.
+    #[command(flatten)]
+    pub socket: SocketArgs,
+}
+
+/// Arguments of `pervade admin log-level`.
+#[derive(Debug, Args)]
+pub struct LogLevelArgs {
+    /// Level from 0 (off) to 5 (trace), or RUST_LOG filters such as info,pervade_p2p=debug
+    #[arg(value_name = "LEVEL")]
+    pub level: String,
+    /// The node's IPC socket.
+    #[command(flatten)]
+    pub socket: SocketArgs,
+}
+
+/// Runs `pervade admin`.
+///
+/// # Errors
+/// Returns an error if the socket cannot be reached or the node rejects the request.
+pub fn run(command: AdminCommand) -> Result<(), NodeError> {
+    match command {
+        AdminCommand::Peers(socket) => {
+            let peers: Vec<Value> = call(&socket.path(), "admin_peers", json!([]))?;
+            for peer in &peers {
+                println!("{}", describe(peer));
+            }
+            print_field("peers", &peers.len().to_string());
+        }
+        AdminCommand::AddPeer(AddPeerArgs { address, socket }) => {
+            call::<bool>(&socket.path(), "admin_addPeer", json!([address]))?;
+            print_field("added", &address);
+        }
+        AdminCommand::RemovePeer(RemovePeerArgs { peer_id, socket }) => {
+            call::<bool>(&socket.path(), "admin_removePeer", json!([peer_id]))?;
+            print_field("removed", &peer_id);
+        }
+        AdminCommand::LogLevel(LogLevelArgs { level, socket }) => {
+            call::<bool>(&socket.path(), "admin_setLogLevel", json!([level]))?;
+            print_field("log level", &level);
+        }
+        AdminCommand::Reload(socket) => {
+            let reloaded: Value = call(&socket.path(), "admin_reload", json!([]))?;
+            let counts = [("changed", "changed"), ("restart", "to restart")].map(|(field, name)| {
+                let all = reloaded[field].as_array().into_iter().flatten().filter_map(Value::as_str);
+                all.map(|setting| print_field(name, setting)).count()
+            });
+            if counts == [0, 0] {
+                print_field("reloaded", "no changes");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Formats a peer as one line.
+fn describe(peer: &Value) -> String {
+    let text = |value: &Value| value.as_str().unwrap_or("?").to_owned();
+    let network = &peer["network"];
+    let direction = if network["inbound"] == true { "from" } else { "to" };
+    let trusted = if network["trusted"] == true { ", trusted" } else { "" };
+    let head = &peer["protocols"]["eth"]["number"];
+    let (id, address, name) = (text(&peer["id"]), text(&network["remoteAddress"]), text(&peer["name"]));
+    format!("{id}  {direction} {address}, block {head}{trusted}  {name}")
+}
+
+/// Calls a JSON-RPC method over the IPC socket.
+fn call<T: DeserializeOwned>(path: &Path, method: &'static str, params: Value) -> Result<T, NodeError> {
+    let failed = |reason: String| NodeError::Remote { url: path.display().to_string(), reason };
+    let hint = "specify the socket from the node's `ipcpath` setting, and run this command as the node's user";
+    super::block_on(async {
+        let stream = UnixStream::connect(path).await.map_err(|error| failed(format!("{error}: {hint}")))?;
+        let (reader, writer) = stream.into_split();
+        let client = ClientBuilder::default().build_with_tokio(OneRequest(writer), OneResponse(Some(reader)));
+        let result = rpc::call_once(&client, method, &params, RESPONSE_TIME_MAX).await;
+        result
+            .and_then(|result| rpc::decode_result(method, &result))
+            .map_err(|error| failed(describe_error(&error, false)))
+    })?
+}
+
+/// A transport that sends one request and then closes the write half, so that the node closes the socket after its
+/// response.
+struct OneRequest(OwnedWriteHalf);
+
+impl TransportSenderT for OneRequest {
+    type Error = io::Error;
+
+    async fn send(&mut self, request: String) -> io::Result<()> {
+        self.0.write_all(request.as_bytes()).await?;
+        self.0.shutdown().await
+    }
+}
+
+/// A transport that reads one response, up to the end of the stream.
+struct OneResponse(Option<OwnedReadHalf>);
+
+impl TransportReceiverT for OneResponse {
+    type Error = io::Error;
+
+    async fn receive(&mut self) -> io::Result<ReceivedMessage> {
+        let Some(reader) = self.0.take() else { return std::future::pending().await };
+        let mut response = Vec::new();
+        reader.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;
+        Ok(ReceivedMessage::Bytes(response))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_peer_as_one_line() {
+        let peer = json!({
+            "id": "12D3", "name": "pervade/1",
+            "network": { "remoteAddress": "/ip4/192.0.2.1/tcp/30303", "inbound": false, "trusted": true },
+            "protocols": { "eth": { "number": 7 } },
+        });
+        assert_eq!(describe(&peer), "12D3  to /ip4/192.0.2.1/tcp/30303, block 7, trusted  pervade/1");
+    }
+
+    #[test]
+    fn missing_socket_error_names_path_and_setting() {
+        let error = call::<Value>(Path::new("/nowhere/pervade.ipc"), "admin_peers", json!([])).unwrap_err().to_string();
+        assert!(error.contains("/nowhere/pervade.ipc") && error.contains("`ipcpath`"), "{error}");
+    }
+}

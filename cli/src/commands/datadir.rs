@@ -1,0 +1,213 @@
+//! `pervade datadir`: inspects, checks, prunes and reindexes a data directory.
+use super::DataDirArgs;
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+use pervade_chainspec::ChainSpec;
+use pervade_node::{
+    NodeError,
+    ledger::{Certificates, Ledger},
+    observer::Observer,
+};
+use pervade_storage::{CheckProgress, CheckStage, HistoryMode, Storage, StorageOptions};
+use std::{
+    io::{self, IsTerminal},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The number of bytes in a mebibyte.
+const MEBIBYTE: f64 = 1_048_576.0;
+/// The interval between progress log lines when there is no terminal.
+const LOG_PERIOD: Duration = Duration::from_secs(1);
+
+/// The subcommands of `pervade datadir`.
+#[derive(Debug, Subcommand)]
+pub enum DatadirCommand {
+    /// Show the head block, the retained history and the size of each database column
+    Stats(DataDirArgs),
+    /// Verify blocks, state and tries against their hashes, and certificates against the validator sets
+    Check(CheckArgs),
+    /// Delete old state history or old blocks, and reclaim the disk space
+    Prune(PruneArgs),
+    /// Rebuild the observation index and the validator set index from the stored blocks
+    Reindex(DataDirArgs),
+}
+
+/// Arguments of `pervade datadir check`.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    /// The data directory.
+    #[command(flatten)]
+    pub data: DataDirArgs,
+    /// Check the body, receipts and certificate of only every Nth block. Headers and state are always checked in full
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub body_every: u64,
+}
+
+/// Arguments of `pervade datadir prune`.
+#[derive(Debug, Args)]
+pub struct PruneArgs {
+    /// The data directory.
+    #[command(flatten)]
+    pub data: DataDirArgs,
+    /// Number of recent blocks whose state to keep
+    #[arg(long, value_name = "N", required_unless_present = "keep_blocks")]
+    pub keep: Option<u64>,
+    /// Number of recent blocks to keep with their transactions and receipts. Blocks whose state is kept are never
+    /// deleted
+    #[arg(long, value_name = "N")]
+    pub keep_blocks: Option<u64>,
+}
+
+/// Runs `pervade datadir`.
+///
+/// # Errors
+/// Returns an error if the directory cannot be opened or is corrupt.
+pub fn run(command: &DatadirCommand) -> Result<(), NodeError> {
+    match command {
+        DatadirCommand::Stats(args) => stats(args),
+        DatadirCommand::Check(args) => check(args),
+        DatadirCommand::Prune(args) => prune(args),
+        DatadirCommand::Reindex(args) => reindex(args),
+    }
+}
+
+/// Opens the directory in archive mode, so that nothing is pruned. These commands do not know the node's settings, and
+/// the defaults would prune an archive node.
+fn open(args: &DataDirArgs, read_only: bool) -> Result<(Arc<ChainSpec>, Storage), NodeError> {
+    let options =
+        StorageOptions { read_only, history: HistoryMode::Archive, blocks_kept: None, ..args.storage_options()? };
+    let datadir = if read_only { args.datadir()? } else { args.datadir_to_write()? };
+    datadir.open_chain(args.chain.chain.as_deref(), options)
+}
+
+fn stats(args: &DataDirArgs) -> Result<(), NodeError> {
+    let (spec, storage) = open(args, true)?;
+    let stats = storage.stats()?;
+    let (number, hash) = stats.head;
+    println!("chain id       {}", spec.chain_id());
+    println!("genesis        {}", stats.genesis_hash);
+    println!("format         {}", stats.format);
+    println!("head           block {number} ({hash})");
+    if stats.first_block > 0 {
+        println!("blocks         {} and later", stats.first_block);
+    }
+    println!("state          blocks {} to {}", stats.first_state, stats.state);
+    println!();
+    println!("{:<20} {:>14} {:>12} {:>12}", "column", "keys (approx)", "disk MiB", "memory MiB");
+    for column in &stats.columns {
+        let (files, memory) = (column.file_bytes as f64 / MEBIBYTE, column.memory_bytes as f64 / MEBIBYTE);
+        println!("{:<20} {:>14} {files:>12.2} {memory:>12.2}", column.name, column.keys_estimate);
+    }
+    let files: u64 = stats.columns.iter().map(|column| column.file_bytes).sum();
+    println!("{:<20} {:>14} {:>12.2}", "total", "", files as f64 / MEBIBYTE);
+    Ok(())
+}
+
+fn check(args: &CheckArgs) -> Result<(), NodeError> {
+    let (spec, storage) = open(&args.data, true)?;
+    let bar = io::stderr().is_terminal().then(|| {
+        let style = ProgressStyle::with_template("{msg:10} {bar:40} {pos}/{len} {eta}");
+        ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+    });
+    let mut report = storage.check(args.body_every, &mut |progress| {
+        if let Some(bar) = &bar {
+            show(bar, progress);
+        }
+    })?;
+    let certificates = match Certificates::are_meaningful(&spec) {
+        true => Some(Certificates::new(spec, storage).check_stored(args.body_every, &mut report.problems)?),
+        false => None,
+    };
+    if let Some(bar) = bar {
+        bar.finish_and_clear();
+    }
+    println!("headers        {}", report.headers);
+    println!("bodies         {}", report.bodies);
+    if let Some(certificates) = certificates {
+        println!("certificates   {certificates}");
+    }
+    println!("accounts       {}", report.accounts);
+    println!("slots          {}", report.slots);
+    println!("trie nodes     {}", report.nodes);
+    println!("blobs          {} ({} bytes)", report.content, report.content_bytes);
+    for problem in &report.problems {
+        println!("problem        {problem}");
+    }
+    match report.problems.len() {
+        0 => {
+            println!("no problem found");
+            Ok(())
+        }
+        problems => Err(NodeError::CorruptDataDir { problems }),
+    }
+}
+
+fn show(bar: &ProgressBar, progress: CheckProgress) {
+    bar.set_message(match progress.stage {
+        CheckStage::Blocks => "blocks",
+        CheckStage::Accounts => "accounts",
+        CheckStage::Trie => "trie",
+    });
+    bar.set_length(progress.total);
+    bar.set_position(progress.done);
+}
+
+fn prune(args: &PruneArgs) -> Result<(), NodeError> {
+    let (spec, storage) = open(&args.data, false)?;
+    // Opening the ledger first recovers any state that a crash lost.
+    let ledger = Ledger::open(spec, storage)?;
+    if let Some(keep) = args.keep {
+        let report = ledger.storage().prune_history(keep)?;
+        println!(
+            "state of blocks {} and later is kept (previously {} and later)",
+            report.first_state, report.first_state_before
+        );
+        println!("freed {} blobs ({} bytes)", report.freed.records, report.freed.bytes);
+    }
+    if let Some(blocks) = args.keep_blocks {
+        println!("blocks {} and later are kept", ledger.storage().prune_blocks(blocks)?);
+    }
+    Ok(())
+}
+
+/// Rebuilds the indices. After an interruption, a starting node resumes the work, while this command starts over.
+fn reindex(args: &DataDirArgs) -> Result<(), NodeError> {
+    let (spec, storage) = open(args, false)?;
+    if !Observer::is_supported(&spec) {
+        let reason = "it is not a Pervade network, so there is nothing to index".to_owned();
+        return Err(NodeError::Chain { reason });
+    }
+    let ledger = Ledger::open(spec.clone(), storage)?;
+    let storage = ledger.storage();
+    println!("recorded {} changes of the validator set", ledger.reindex_validators()?);
+    storage.clear_observations()?;
+    let mut observer = Observer::new(spec, storage.clone());
+    observer.prepare()?;
+    let (first, last) = (storage.first_indexed_block(), ledger.head().number());
+    let bar = io::stderr().is_terminal().then(|| {
+        let style = ProgressStyle::with_template("blocks {bar:40} {pos}/{len} {eta}");
+        ProgressBar::new((last + 1).saturating_sub(first))
+            .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+    });
+    let (mut blocks, mut observations) = (0u64, 0usize);
+    let mut logged = Instant::now();
+    while let Some(observed) = observer.advance()? {
+        blocks += 1;
+        observations += observed.observations.len();
+        match &bar {
+            Some(bar) => bar.set_position(blocks),
+            None if logged.elapsed() >= LOG_PERIOD => {
+                logged = Instant::now();
+                tracing::info!(height = observed.number, last, observations, "indexing");
+            }
+            None => {}
+        }
+    }
+    if let Some(bar) = bar {
+        bar.finish_and_clear();
+    }
+    ledger.sync()?;
+    println!("indexed {observations} observations of {blocks} blocks, {first} to {last}");
+    Ok(())
+}

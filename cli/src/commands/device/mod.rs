@@ -1,0 +1,98 @@
+//! `pervade device`: acts as a device with its own key, as firmware built on the SDK would.
+mod abi;
+mod contract;
+mod file;
+mod publish;
+mod register;
+mod show;
+mod simulate;
+mod watch;
+
+use alloy_primitives::B256;
+use clap::{Args, Subcommand};
+use file::DeviceFile;
+use pervade_client::{Account, HttpRpcClient, Secp256k1Key, blocking::ChainClient};
+use pervade_node::{
+    NodeError,
+    keys::{read_keystore, read_password},
+};
+use std::path::PathBuf;
+
+/// The subcommands of `pervade device`.
+#[derive(Debug, Subcommand)]
+pub enum DeviceCommand {
+    /// Create a device file with a new key and the chain's trust anchor
+    New(file::NewArgs),
+    /// Register the device with its Thing Description
+    Register(register::RegisterArgs),
+    /// Sign a payload, add it to the outbox, and deliver all queued messages
+    Publish(publish::PublishArgs),
+    /// Send a transaction and wait for its verified receipt
+    Send(contract::SendArgs),
+    /// Call a contract function without a transaction; the result is not verified
+    Call(contract::CallArgs),
+    /// Print a contract's events as they occur, each verified against its receipt
+    Watch(watch::WatchArgs),
+    /// Simulate trucks that publish their position and cargo climate to an MQTT broker over unreliable links
+    Simulate(Box<simulate::SimulateArgs>),
+    /// Query an untrusted node and verify its response with proofs
+    #[command(subcommand)]
+    Verify(show::VerifyCommand),
+}
+
+/// The device file and the node to connect to.
+#[derive(Debug, Args)]
+pub struct DeviceArgs {
+    /// Device file, created by `pervade device new`
+    #[arg(value_name = "DEVICE")]
+    pub device: PathBuf,
+    /// JSON-RPC URL of any node of the chain
+    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    pub rpc: String,
+}
+
+/// The account that pays for transactions.
+#[derive(Debug, Args)]
+pub struct PayerArgs {
+    /// Keystore of the account that pays for the transaction
+    #[arg(long, value_name = "KEYSTORE")]
+    pub account: PathBuf,
+    /// File whose first line is the keystore password. If unset, prompt for it
+    #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
+    pub password: Option<PathBuf>,
+}
+
+impl DeviceArgs {
+    /// Reads the device file, and verifies the chain from the trusted block to the node's head.
+    fn open(&self) -> Result<(DeviceFile, ChainClient), NodeError> {
+        let device = DeviceFile::read(&self.device)?;
+        let mut chain = ChainClient::connect(HttpRpcClient::new(&self.rpc)?, device.chain(), device.trusted)?;
+        chain.follow()?;
+        Ok((device, chain))
+    }
+}
+
+impl PayerArgs {
+    fn open(&self, chain_id: u64) -> Result<Account<Secp256k1Key>, NodeError> {
+        let signer = read_keystore(&self.account, &read_password(self.password.as_deref())?)?;
+        let key = Secp256k1Key::new(&B256::from(signer.to_bytes()))?;
+        Ok(Account::new(key, chain_id)?)
+    }
+}
+
+/// Runs `pervade device`.
+///
+/// # Errors
+/// Returns an error if a file is invalid, the node cannot be reached, or its response fails verification.
+pub fn run(command: DeviceCommand) -> Result<(), NodeError> {
+    match command {
+        DeviceCommand::New(args) => file::new(&args),
+        DeviceCommand::Register(args) => register::run(&args),
+        DeviceCommand::Publish(args) => publish::run(&args),
+        DeviceCommand::Send(args) => contract::send(&args),
+        DeviceCommand::Call(args) => contract::call(&args),
+        DeviceCommand::Watch(args) => watch::run(&args),
+        DeviceCommand::Simulate(args) => super::block_on(simulate::run(&args))?,
+        DeviceCommand::Verify(command) => show::run(&command),
+    }
+}

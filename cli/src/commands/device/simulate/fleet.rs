@@ -1,0 +1,174 @@
+//! The simulated devices and their registration.
+use super::{SimulateArgs, truck::Truck};
+use crate::{
+    account::Account,
+    commands::{
+        print_field,
+        thing::{define_text, register_station},
+    },
+};
+use alloy_primitives::{Address, B256, U64, U256, keccak256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_client::{Call, Device, Ed25519Key, Fees, MessageNumber, contracts::IThings};
+use pervade_node::NodeError;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, time::Duration};
+
+/// The maximum number of registrations to send before waiting for a block.
+const BATCH_MAX: u64 = 1_000;
+/// The maximum time to wait for that block.
+const BLOCK_TIME_MAX: Duration = Duration::from_secs(90);
+
+/// The mappings that decode the trucks' payloads.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Mappings {
+    pub(super) position: B256,
+    pub(super) climate: B256,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct BlockGasLimit {
+    gas_limit: U64,
+}
+
+/// A truck with its device key.
+pub(super) struct SimulatedDevice {
+    pub(super) device: Device<Ed25519Key>,
+    pub(super) truck: Truck,
+    pub(super) mappings: Mappings,
+}
+
+/// The simulated devices that share a fleet name.
+pub(super) struct Fleet {
+    name: String,
+    count: u32,
+    chain_id: u64,
+    mappings: Mappings,
+}
+
+impl Fleet {
+    /// Defines the mappings, and registers the missing devices and the station whose MQTT topic they publish to.
+    pub(super) async fn register(account: &Account, args: &SimulateArgs) -> Result<Self, NodeError> {
+        let mappings = Mappings {
+            position: define_text(
+                account,
+                "position",
+                include_bytes!("../../../../../contracts/models/position/model.json"),
+                include_bytes!("../../../../../contracts/models/position/owntracks.mapping.json"),
+            )
+            .await?,
+            climate: define_text(
+                account,
+                "climate",
+                include_bytes!("../../../../../contracts/models/climate/model.json"),
+                include_bytes!("../../../../../contracts/models/climate/json-sensor.mapping.json"),
+            )
+            .await?,
+        };
+        let chain_id = account.node.call::<U64>("eth_chainId", json!([])).await?.to();
+        let fleet = Self { name: args.name.clone(), count: args.devices, chain_id, mappings };
+        let known = fleet.registered(account).await?;
+        if known < args.devices {
+            fleet.register_from(account, known).await?;
+        }
+        print_field("devices", &format!("{}, {known} already registered", args.devices));
+        register_station(account, &fleet.station(), &args.mqtt, args.gateway).await?;
+        Ok(fleet)
+    }
+
+    /// Returns the ID of the thing that represents the shared topic.
+    pub(super) fn station(&self) -> String {
+        format!("urn:example:{}", self.name)
+    }
+
+    /// Returns the on-chain IDs of the devices.
+    pub(super) fn things(&self) -> BTreeSet<B256> {
+        (0..self.count).map(|number| keccak256(self.id(number))).collect()
+    }
+
+    /// Creates the simulated trucks.
+    pub(super) fn trucks(&self) -> Vec<SimulatedDevice> {
+        let member = |number| SimulatedDevice {
+            device: self.device(number),
+            truck: Truck::new(number.into()),
+            mappings: self.mappings,
+        };
+        (0..self.count).map(member).collect()
+    }
+
+    /// Returns a message without observations, for testing connectivity.
+    pub(super) fn probe(&self, now_ms: u64) -> Result<IThings::Message, NodeError> {
+        Ok(self.device(0).message(MessageNumber { generation: 1, sequence: now_ms }, now_ms, B256::ZERO, b"probe")?)
+    }
+
+    fn id(&self, number: u32) -> String {
+        format!("urn:example:{}:{number:07}", self.name)
+    }
+
+    fn device(&self, number: u32) -> Device<Ed25519Key> {
+        let id = self.id(number);
+        Device::new(&id, Ed25519Key::new(&keccak256(&id)), self.chain_id)
+    }
+
+    /// Returns the number of registered devices. They are registered in order, so a binary search finds it.
+    async fn registered(&self, account: &Account) -> Result<u32, NodeError> {
+        let (mut known, mut unknown) = (0, self.count);
+        while known < unknown {
+            let middle = known + (unknown - known) / 2;
+            let thing = json!([keccak256(self.id(middle))]);
+            match account.node.call::<Value>("pervade_getThing", thing).await?.is_null() {
+                true => unknown = middle,
+                false => known = middle + 1,
+            }
+        }
+        Ok(known)
+    }
+
+    fn registration(&self, number: u32, owner: Address) -> Result<IThings::registerCall, NodeError> {
+        let device = self.device(number);
+        let description = json!({
+            "@context": "https://www.w3.org/2022/wot/td/v1.1",
+            "id": device.id(),
+            "title": format!("Truck {number}"),
+            "securityDefinitions": { "none": { "scheme": "nosec" } },
+            "security": "none",
+        });
+        Ok(device.registration(owner, description.to_string().as_bytes())?)
+    }
+
+    /// Registers the devices from index `first` on, in batches.
+    async fn register_from(&self, account: &Account, first: u32) -> Result<(), NodeError> {
+        let (node, payer) = (&account.node, account.signer());
+        let call = Call::function(THINGS_ADDRESS, &self.registration(first, account.address())?, 0);
+        let params = json!([{ "from": account.address(), "to": THINGS_ADDRESS, "input": call.input }]);
+        let gas: u64 = node.call::<U64>("eth_estimateGas", params).await?.to();
+        // Fill at most half a block at a time, because fuller blocks raise the base fee for everyone.
+        let head: BlockGasLimit = node.call("eth_getBlockByNumber", json!(["latest", false])).await?;
+        let batch_size = (head.gas_limit.to::<u64>() / 2 / gas.max(1)).clamp(1, BATCH_MAX);
+        let pending = json!([account.address(), "pending"]);
+        let mut nonce: u64 = node.call::<U64>("eth_getTransactionCount", pending).await?.to();
+        let numbers: Vec<u32> = (first..self.count).collect();
+        for batch in numbers.chunks(usize::try_from(batch_size).unwrap_or(1)) {
+            let price: u128 = node.call::<U256>("eth_gasPrice", json!([])).await?.saturating_to();
+            let fees = Fees { max_fee_per_gas: price.saturating_mul(2), max_priority_fee_per_gas: 0 };
+            for number in batch {
+                let registration = self.registration(*number, account.address())?;
+                let call = Call::function(THINGS_ADDRESS, &registration, gas.saturating_add(gas / 4));
+                let raw = json!([payer.sign(&call, nonce, fees)?.raw]);
+                nonce += 1;
+                if batch.last() == Some(number) {
+                    node.call_within::<Value>("eth_sendRawTransactionSync", raw, BLOCK_TIME_MAX).await?;
+                } else {
+                    node.call::<B256>("eth_sendRawTransaction", raw).await?;
+                }
+            }
+            eprintln!("registered {} of {}", batch.last().map_or(0, |last| last + 1), self.count);
+        }
+        match self.registered(account).await? {
+            known if known == self.count => Ok(()),
+            known => Err(NodeError::Chain { reason: format!("device {known} of the fleet was not registered") }),
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! `pervade devnet`: runs a local network with one process per validator.
+//!
+//! ```text
+//! devnet ──stdin──► node0, node1, ...     a node stops when its standard input closes, so none outlives this process
+//!    ▲                 │ stderr ──► DIR/nodeI/node.log
+//!    └── JSON-RPC ◄────┘ pervade_nodeStatus, for the status line
+//! ```
+mod child;
+mod display;
+
+use super::testnet::{NetworkArgs, unix_time};
+use crate::testnet::{FUNDED_ACCOUNTS, GENESIS_FILE, Testnet};
+use alloy_primitives::hex;
+use child::Validator;
+use clap::Args;
+use display::StatusDisplay;
+use pervade_node::{
+    NodeError,
+    dev::{MNEMONIC, mnemonic_accounts},
+    shutdown::Shutdown,
+};
+use std::{
+    fmt::Write,
+    fs::{File, TryLockError},
+    path::PathBuf,
+    time::Duration,
+};
+use tokio::time::interval;
+
+/// The interval at which the validators are supervised and queried.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Arguments of `pervade devnet`.
+#[derive(Debug, Args)]
+pub struct DevnetArgs {
+    /// Directory of the network. It is created on the first run and reused afterward
+    #[arg(long, value_name = "DIR", default_value = "devnet")]
+    pub dir: PathBuf,
+    /// JSON-RPC port (HTTP and WebSocket) of the first validator. The others use the following ports
+    #[arg(long = "http.port", value_name = "PORT", default_value_t = 8545)]
+    pub http_port: u16,
+    /// The parameters of a new network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+}
+
+/// Runs `pervade devnet` until it receives a signal.
+///
+/// # Errors
+/// Returns an error if the directory contains a different network or a validator fails to start.
+pub fn run(args: &DevnetArgs) -> Result<(), NodeError> {
+    super::block_on(serve(args))?
+}
+
+async fn serve(args: &DevnetArgs) -> Result<(), NodeError> {
+    let shutdown = Shutdown::default();
+    shutdown.on_signals(crate::exit::force_exit)?;
+    let testnet = open(args)?;
+    // The lock is held until this process exits.
+    let _lock = lock(args)?;
+    if testnet.validators.len() > usize::from(u16::MAX - args.http_port) {
+        let reason = format!("{} leaves no ports for {} validators", args.http_port, testnet.validators.len());
+        return Err(NodeError::Setting { setting: "http.port", reason });
+    }
+    let mut validators = Vec::new();
+    for (port, validator) in (args.http_port..).zip(&testnet.validators) {
+        validators.push(Validator::start(validator.dir.clone(), port)?);
+    }
+    println!("{}", banner(&testnet, args)?);
+    let result = watch(&mut validators, &shutdown).await;
+    for validator in &mut validators {
+        validator.request_stop();
+    }
+    for validator in &mut validators {
+        validator.wait_for_stop().await;
+    }
+    println!("stopped; run `pervade devnet --dir {}` to resume the same chain", args.dir.display());
+    result
+}
+
+/// Locks the directory so that no other process runs the same validators.
+fn lock(args: &DevnetArgs) -> Result<File, NodeError> {
+    let path = args.dir.join(GENESIS_FILE);
+    let file = File::open(&path).map_err(NodeError::file("open", &path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => {
+            let reason = format!(
+                "another `pervade devnet` is running in {}: stop it, or choose another --dir, --http.port and \
+                 --port",
+                args.dir.display()
+            );
+            Err(NodeError::Setting { setting: "dir", reason })
+        }
+        Err(TryLockError::Error(source)) => Err(NodeError::File { action: "lock", path, source }),
+    }
+}
+
+/// Opens the network in the directory, or creates it.
+fn open(args: &DevnetArgs) -> Result<Testnet, NodeError> {
+    match Testnet::open(&args.dir)? {
+        None => Testnet::create(&args.dir, &args.network.plan(Vec::new(), args.http_port), unix_time()),
+        Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),
+        Some(testnet) => {
+            let (dir, has) = (args.dir.display(), testnet.validators.len());
+            let reason = format!("{} requested, but the network in {dir} has {has}", args.network.validators);
+            Err(NodeError::Setting { setting: "validators", reason })
+        }
+    }
+}
+
+/// Supervises the validators until shutdown, or until one keeps failing.
+async fn watch(validators: &mut [Validator], shutdown: &Shutdown) -> Result<(), NodeError> {
+    let mut display = StatusDisplay::new();
+    let mut ticker = interval(POLL_INTERVAL);
+    loop {
+        tokio::select! {
+            () = shutdown.triggered() => break,
+            _ = ticker.tick() => {}
+        }
+        for validator in validators.iter_mut() {
+            if let Some(message) = validator.supervise()? {
+                display.print(&message);
+            }
+        }
+        let statuses = tokio::select! {
+            () = shutdown.triggered() => break,
+            statuses = display::query_all(validators) => statuses,
+        };
+        display.show(&statuses);
+    }
+    display.finish();
+    Ok(())
+}
+
+/// Returns the startup banner. The private keys in it are public, like the mnemonic.
+fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
+    let mut text = format!("\nExplorer: http://127.0.0.1:{}\n", args.http_port);
+    // Writing to a string cannot fail.
+    let _ = writeln!(text, "\nFunded accounts and private keys (chain ID {}):", testnet.spec.chain_id());
+    for account in mnemonic_accounts(FUNDED_ACCOUNTS)? {
+        let _ = writeln!(text, "  {}  0x{}", account.address(), hex::encode(account.to_bytes()));
+    }
+    let _ = writeln!(text, "\nMnemonic:  {MNEMONIC}\n\nValidators (HTTP and WebSocket URL, account, log file):");
+    for (port, validator) in (args.http_port..).zip(&testnet.validators) {
+        let (account, log) = (validator.account, validator.dir.join(child::LOG_FILE));
+        let _ = writeln!(text, "  http://127.0.0.1:{port}  {account}  {}", log.display());
+    }
+    Ok(text)
+}

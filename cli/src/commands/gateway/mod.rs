@@ -1,0 +1,79 @@
+//! `pervade gateway`: runs a standalone gateway against any node, or tests the connection to a device.
+mod probe;
+
+pub use probe::TryArgs;
+
+use clap::{Args, Subcommand};
+use pervade_gateway::service::{Gateway, StatusBoard, http_node};
+use pervade_node::{NodeError, gateway::bindings, keys, metrics, shutdown::Shutdown};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc};
+
+/// Arguments of `pervade gateway`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct GatewayArgs {
+    /// An optional subcommand. Without one, the gateway runs.
+    #[command(subcommand)]
+    pub command: Option<GatewayCommand>,
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
+    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    pub rpc: String,
+    /// TOML file with the gateway's allowed URLs and credentials
+    #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE", required_unless_present = "allow")]
+    pub config: Option<PathBuf>,
+    /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant
+    #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
+    pub allow: Vec<String>,
+    /// Keystore (version 3) of the gateway's account, by which things and requests refer to it; see `pervade keys new`
+    #[arg(long, env = "PERVADE_GATEWAY_KEY", value_name = "FILE", required = true)]
+    pub key: Option<PathBuf>,
+    /// File whose first line is the keystore password. If unset, prompt for it
+    #[arg(long, env = "PERVADE_GATEWAY_PASSWORD", value_name = "FILE")]
+    pub password: Option<PathBuf>,
+    /// Serve /metrics, /status and /health on this address
+    #[arg(long, env = "PERVADE_METRICS", value_name = "ADDR:PORT")]
+    pub metrics: Option<SocketAddr>,
+}
+
+/// The subcommands of `pervade gateway`.
+#[derive(Debug, Subcommand)]
+pub enum GatewayCommand {
+    /// Test one exchange with a device without a chain: show the selected form, whether it is allowed, and the response
+    Try(TryArgs),
+}
+
+/// Runs `pervade gateway` until it receives a signal.
+///
+/// # Errors
+/// Returns an error if a file is invalid or the metrics address cannot be bound. Requests to an unreachable node are
+/// retried.
+pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
+    match &args.command {
+        Some(GatewayCommand::Try(args)) => super::block_on(probe::run(args))?,
+        None => super::block_on(serve(args))?,
+    }
+}
+
+async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
+    let shutdown = Shutdown::default();
+    shutdown.on_signals(crate::exit::force_exit)?;
+    let bindings = bindings(args.config.as_deref(), &args.allow)?;
+    let missing = || NodeError::Setting { setting: "key", reason: "is required".into() };
+    let keystore = args.key.as_deref().ok_or_else(missing)?;
+    let key = keys::read_keystore(keystore, &keys::read_password(args.password.as_deref())?)?;
+    let node = http_node(&args.rpc).map_err(|error| NodeError::Gateway(Box::new(error)))?;
+    let status = StatusBoard::default();
+    if let Some(addr) = args.metrics {
+        metrics::install();
+        let bound = metrics::serve_gateway(addr, status.clone(), shutdown.clone()).await?;
+        tracing::info!(metrics = %bound, "metrics server started");
+    }
+    let gateway = Gateway::new(Arc::new(node), bindings, key, status);
+    tracing::info!(account = %gateway.account(), rpc = args.rpc, "gateway started");
+    tokio::select! {
+        () = shutdown.triggered() => {}
+        () = Box::pin(gateway.run()) => {}
+    }
+    tracing::info!("gateway stopped");
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! The arguments of `pervade genesis`, parsed into the types of the chain specification.
+use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
+use clap::{Args, ValueEnum};
+use pervade_chainspec::{
+    Activation, BaseFeeRule, BeneficiaryRule, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig,
+    params,
+};
+use std::path::PathBuf;
+
+/// Arguments of `pervade genesis new`.
+#[derive(Debug, Args)]
+pub struct NewArgs {
+    /// Chain ID (EIP-155) of the network
+    #[arg(long, value_name = "ID")]
+    pub chain_id: u64,
+    /// Validator account, compressed public key (see `pervade keys show`) and voting power (default 1); repeat for each
+    /// validator
+    #[arg(long = "validator", value_name = "ACCOUNT:PUBKEY[:POWER]", required = true, value_parser = validator)]
+    pub validators: Vec<ValidatorConfig>,
+    /// Account and its initial balance in ether; repeat for each account
+    #[arg(long = "fund", value_name = "ADDRESS=ETHER", value_parser = funded)]
+    pub funded: Vec<(Address, U256)>,
+    /// Minimum time between blocks with transactions, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = params::BLOCK_PERIOD_MS_DEFAULT)]
+    pub block_period_ms: u64,
+    /// Maximum time between blocks, in milliseconds; 0 disables empty blocks
+    #[arg(long, value_name = "MS", default_value_t = params::EMPTY_BLOCK_PERIOD_MS_DEFAULT)]
+    pub empty_block_period_ms: u64,
+    /// Block gas limit
+    #[arg(long, value_name = "GAS", default_value_t = params::GAS_LIMIT_DEFAULT)]
+    pub gas_limit: u64,
+    /// Gas limit per transaction, at most the block gas limit
+    #[arg(long, value_name = "GAS", default_value_t = params::TRANSACTION_GAS_MAX)]
+    pub transaction_gas_limit: u64,
+    /// Base fee rule in wei per gas: dynamic, dynamic:MINIMUM, fixed:VALUE or zero
+    #[arg(long, value_name = "RULE", default_value = "dynamic", value_parser = base_fee)]
+    pub base_fee: BaseFeeRule,
+    /// Percentage of the block gas limit for system transactions
+    #[arg(long, value_name = "PERCENT", default_value_t = params::SYSTEM_GAS_SHARE_PERCENT_DEFAULT)]
+    pub system_gas_share: u64,
+    /// Require permissions for accounts to send transactions
+    #[arg(long, value_enum, value_name = "SWITCH", default_value_t = Switch::Off)]
+    pub permissions: Switch,
+    /// Recipient of transaction fees: proposer or an address
+    #[arg(long, value_name = "RECIPIENT", default_value = "proposer", value_parser = beneficiary)]
+    pub beneficiary: BeneficiaryRule,
+    /// Activate a precompile later than genesis, or never: NAME=block:N, NAME=time:N (Unix seconds) or NAME=never;
+    /// repeat for each precompile
+    #[arg(long = "precompile", value_name = "NAME=WHEN", value_parser = precompile)]
+    pub precompiles: Vec<(Precompile, Activation)>,
+    /// Include the CREATE2 deployer at 0x4e59b44847b379578588920cA78FbF26c0B4956C, which tools use to deploy to the
+    /// same address on every chain
+    #[arg(long, value_enum, value_name = "SWITCH", num_args = 0..=1, default_value_t = Switch::On, default_missing_value = "on")]
+    pub create2_deployer: Switch,
+    /// Timestamp of the genesis block in Unix seconds [default: now]
+    #[arg(long, value_name = "SECONDS")]
+    pub timestamp: Option<u64>,
+    /// Output file, which must not exist yet [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+}
+
+/// Arguments of `pervade genesis check`.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    /// Genesis file to check
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+}
+
+/// The value of an on/off flag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Switch {
+    /// Disabled.
+    Off,
+    /// Enabled.
+    On,
+}
+
+/// A Pervade precompile, as named in the genesis file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Precompile {
+    /// The Things precompile.
+    Things,
+    /// The Contract Database precompile.
+    ContractDatabase,
+    /// The Semantics precompile.
+    Semantics,
+    /// The Governance precompile.
+    Governance,
+}
+
+impl NewArgs {
+    /// Converts the arguments into network parameters. `now` is the default genesis timestamp.
+    pub fn into_network(self, now: u64) -> NetworkParams {
+        let mut network = NetworkParams::new(self.chain_id, self.validators);
+        network.timestamp = self.timestamp.unwrap_or(now);
+        network.funded = self.funded;
+        network.gas_limit = self.gas_limit;
+        network.transaction_gas_limit = self.transaction_gas_limit;
+        network.block_period_ms = self.block_period_ms;
+        network.empty_block_period_ms = self.empty_block_period_ms;
+        network.base_fee = self.base_fee;
+        network.system_gas_share_percent = self.system_gas_share;
+        network.permissions = match self.permissions {
+            Switch::Off => PermissionRule::Off,
+            Switch::On => PermissionRule::On,
+        };
+        network.beneficiary = self.beneficiary;
+        network.create2_deployer = self.create2_deployer == Switch::On;
+        network.precompiles = PrecompileActivations::all_from_genesis();
+        for (precompile, activation) in self.precompiles {
+            let target = match precompile {
+                Precompile::Things => &mut network.precompiles.things,
+                Precompile::ContractDatabase => &mut network.precompiles.contract_database,
+                Precompile::Semantics => &mut network.precompiles.semantics,
+                Precompile::Governance => &mut network.precompiles.governance,
+            };
+            *target = activation;
+        }
+        network
+    }
+}
+
+/// Parses `ACCOUNT:PUBKEY[:POWER]`.
+pub(crate) fn validator(text: &str) -> Result<ValidatorConfig, String> {
+    let mut parts = text.splitn(3, ':');
+    let (Some(account), Some(key)) = (parts.next(), parts.next()) else {
+        return Err("expected ACCOUNT:PUBKEY or ACCOUNT:PUBKEY:POWER".to_owned());
+    };
+    let power = match parts.next() {
+        None => params::POWER_DEFAULT,
+        Some(power) => power.parse().map_err(|_| format!("`{power}` is not a power: expected an integer"))?,
+    };
+    let public_key = hex::decode(key).map(Bytes::from).map_err(|_| {
+        format!("`{key}` is not a public key: expected 66 hexadecimal digits, as printed by `pervade keys show`")
+    })?;
+    Ok(ValidatorConfig { account: address(account)?, public_key, power })
+}
+
+fn funded(text: &str) -> Result<(Address, U256), String> {
+    let (account, amount) = text.split_once('=').ok_or("expected ADDRESS=ETHER")?;
+    let digits = amount.chars().filter(char::is_ascii_digit).count();
+    if digits == 0 || !amount.chars().all(|c| c.is_ascii_digit() || c == '.') {
+        return Err(format!("`{amount}` is not an amount of ether such as 10000 or 0.5"));
+    }
+    if amount.split_once('.').is_some_and(|(_, decimals)| decimals.len() > 18) {
+        return Err(format!("`{amount}`: ether has at most 18 decimals"));
+    }
+    let wei = parse_ether(amount).map_err(|_| format!("`{amount}` is not an amount of ether such as 10000 or 0.5"))?;
+    Ok((address(account)?, wei))
+}
+
+fn base_fee(text: &str) -> Result<BaseFeeRule, String> {
+    let wei = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number of wei"));
+    match text.split_once(':') {
+        None if text == "dynamic" => Ok(BaseFeeRule::default()),
+        None if text == "zero" => Ok(BaseFeeRule::Zero),
+        Some(("dynamic", minimum)) => Ok(BaseFeeRule::Dynamic { minimum: wei(minimum)? }),
+        Some(("fixed", value)) => Ok(BaseFeeRule::Fixed { value: wei(value)? }),
+        _ => Err("expected dynamic, dynamic:MINIMUM, fixed:VALUE or zero".to_owned()),
+    }
+}
+
+fn beneficiary(text: &str) -> Result<BeneficiaryRule, String> {
+    match text {
+        "proposer" => Ok(BeneficiaryRule::Proposer),
+        _ => match address(text) {
+            Ok(address) => Ok(BeneficiaryRule::Fixed { address }),
+            Err(_) => Err("expected proposer or an address".to_owned()),
+        },
+    }
+}
+
+fn precompile(text: &str) -> Result<(Precompile, Activation), String> {
+    const USAGE: &str = "expected NAME=block:N, NAME=time:N or NAME=never";
+    let (name, when) = text.split_once('=').ok_or(USAGE)?;
+    let precompile = match name {
+        "things" => Precompile::Things,
+        "contractDatabase" => Precompile::ContractDatabase,
+        "semantics" => Precompile::Semantics,
+        "governance" => Precompile::Governance,
+        _ => {
+            return Err(
+                "unknown precompile: expected one of things, contractDatabase, semantics, governance".to_owned()
+            );
+        }
+    };
+    if when == "never" {
+        return Ok((precompile, Activation::Never));
+    }
+    let (unit, number) = when.split_once(':').ok_or(USAGE)?;
+    let number = number.parse().map_err(|_| format!("`{number}` is not a number"))?;
+    match unit {
+        "block" => Ok((precompile, Activation::Block(number))),
+        "time" => Ok((precompile, Activation::Time(number))),
+        _ => Err(USAGE.to_owned()),
+    }
+}
+
+fn address(text: &str) -> Result<Address, String> {
+    text.parse().map_err(|_| format!("`{text}` is not an address: expected 40 hexadecimal digits"))
+}

@@ -1,0 +1,149 @@
+//! The change that a proposal makes: its ABI encoding and its description.
+use super::units::{Unit, format_duration};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_sol_types::SolValue;
+use pervade_contracts::IGovernance::Action;
+
+/// The names and descriptions of the permissions, in bit order.
+pub(super) const PERMISSIONS: [(&str, &str); 4] = [
+    ("send", "send transactions"),
+    ("create", "create contracts"),
+    ("register", "register things"),
+    ("run", "have requests and triggers run"),
+];
+
+/// The change that a proposal makes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum GovernanceChange {
+    /// Adds a validator or changes its power or key. A power of 0 removes it.
+    Validator {
+        account: Address,
+        public_key: Bytes,
+        power: u64,
+    },
+    Gateway {
+        account: Address,
+        serves: bool,
+    },
+    Parameter {
+        name: String,
+        value: U256,
+    },
+    Permission {
+        account: Address,
+        permissions: u8,
+    },
+    Fork {
+        name: String,
+        time_s: u64,
+    },
+    /// An action from a later protocol version.
+    Unknown,
+}
+
+impl GovernanceChange {
+    /// Encodes the change as the action and arguments of `propose`.
+    pub(super) fn encode(&self) -> (Action, Bytes) {
+        let (action, arguments) = match self {
+            Self::Validator { account, public_key, power } => {
+                (Action::SetValidator, (*account, public_key.clone(), *power).abi_encode_params())
+            }
+            Self::Gateway { account, serves } => (Action::SetGateway, (*account, *serves).abi_encode_params()),
+            Self::Parameter { name, value } => {
+                (Action::SetParameter, (B256::right_padding_from(name.as_bytes()), *value).abi_encode_params())
+            }
+            Self::Permission { account, permissions } => {
+                (Action::SetPermission, (*account, u64::from(*permissions)).abi_encode_params())
+            }
+            Self::Fork { name, time_s } => (Action::ScheduleFork, (name.clone(), *time_s).abi_encode_params()),
+            Self::Unknown => (Action::__Invalid, Vec::new()),
+        };
+        (action, arguments.into())
+    }
+
+    /// Decodes the action and arguments that `proposalOf` returns.
+    pub(super) fn decode(action: Action, arguments: &[u8]) -> Self {
+        let change = match action {
+            Action::SetValidator => <(Address, Bytes, u64)>::abi_decode_params(arguments)
+                .map(|(account, public_key, power)| Self::Validator { account, public_key, power }),
+            Action::SetGateway => <(Address, bool)>::abi_decode_params(arguments)
+                .map(|(account, serves)| Self::Gateway { account, serves }),
+            Action::SetParameter => <(B256, U256)>::abi_decode_params(arguments).map(|(name, value)| {
+                let name = String::from_utf8_lossy(name.as_slice()).trim_end_matches('\0').to_owned();
+                Self::Parameter { name, value }
+            }),
+            Action::SetPermission => <(Address, u64)>::abi_decode_params(arguments).map(|(account, bits)| {
+                Self::Permission { account, permissions: u8::try_from(bits).unwrap_or_default() }
+            }),
+            Action::ScheduleFork => {
+                <(String, u64)>::abi_decode_params(arguments).map(|(name, time_s)| Self::Fork { name, time_s })
+            }
+            Action::__Invalid => return Self::Unknown,
+        };
+        change.unwrap_or(Self::Unknown)
+    }
+
+    /// Returns the consensus key that the change assigns to a validator.
+    pub(super) fn key(&self) -> Option<&Bytes> {
+        match self {
+            Self::Validator { public_key, power: 1.., .. } => Some(public_key),
+            _ => None,
+        }
+    }
+
+    /// Describes the change. Activation times are relative to `now_s`, in Unix seconds.
+    pub(super) fn describe(&self, now_s: u64) -> String {
+        match self {
+            Self::Validator { account, power: 0, .. } => format!("remove validator {account}"),
+            Self::Validator { account, public_key, power } => {
+                format!("set validator {account} to power {power} and key {public_key}")
+            }
+            Self::Gateway { account, serves: true } => format!("{account} becomes a gateway of the chain"),
+            Self::Gateway { account, serves: false } => format!("{account} is no longer a gateway of the chain"),
+            Self::Parameter { name, value } => match (Unit::for_parameter(name), u64::try_from(*value)) {
+                (Some(unit), Ok(value)) => format!("{name} becomes {}", unit.write(value)),
+                _ => format!("{name} becomes {value}"),
+            },
+            Self::Permission { account, permissions } => {
+                let allowed = PERMISSIONS.iter().enumerate().filter(|(bit, _)| permissions & (1 << bit) != 0);
+                let allowed: Vec<_> = allowed.map(|(_, (_, description))| *description).collect();
+                let allowed = if allowed.is_empty() { "do nothing".to_owned() } else { allowed.join(", ") };
+                format!("{account} may {allowed}")
+            }
+            Self::Fork { name, time_s } if *time_s > now_s => {
+                format!("{name} activates in {}", format_duration(time_s - now_s))
+            }
+            Self::Fork { name, time_s } => format!("{name} activated {} ago", format_duration(now_s - time_s)),
+            Self::Unknown => "an action that this version of pervade does not support".to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_round_trip_and_are_described() {
+        let account = Address::repeat_byte(1);
+        let key = Bytes::from(vec![2; 33]);
+        for (change, description) in [
+            (GovernanceChange::Validator { account, public_key: key.clone(), power: 3 }, "to power 3 and key 0x0202"),
+            (GovernanceChange::Validator { account, public_key: key, power: 0 }, "remove validator"),
+            (GovernanceChange::Gateway { account, serves: true }, "becomes a gateway"),
+            (
+                GovernanceChange::Parameter { name: "emptyBlockPeriodMs".into(), value: U256::from(5_000) },
+                "emptyBlockPeriodMs becomes 5 s",
+            ),
+            (GovernanceChange::Permission { account, permissions: 5 }, "may send transactions, register things"),
+            (GovernanceChange::Fork { name: "things".into(), time_s: 100_000 }, "things activates in 5 hours"),
+            (GovernanceChange::Fork { name: "things".into(), time_s: 70_000 }, "things activated 3 hours ago"),
+        ] {
+            let (action, arguments) = change.encode();
+            assert_eq!(GovernanceChange::decode(action, &arguments), change);
+            let found = change.describe(81_000);
+            assert!(found.contains(description), "{found}");
+        }
+        assert_eq!(GovernanceChange::decode(Action::SetGateway, &[1]), GovernanceChange::Unknown);
+    }
+}

@@ -1,0 +1,168 @@
+//! `pervade governance`: creates, inspects and votes on governance proposals.
+mod args;
+mod ballot;
+mod change;
+mod quorum;
+mod rotate;
+mod rules;
+mod units;
+
+pub use args::{GovernanceCommand, ProposeCommand};
+
+use super::print_field;
+use crate::{
+    account::{Account, AccountArgs},
+    remote::Remote,
+};
+use alloy_primitives::{B256, Bytes, U256};
+use alloy_sol_types::SolCall;
+use args::{ListArgs, ProposalArgs, ShowArgs, VoteArgs};
+use ballot::Ballot;
+use change::GovernanceChange;
+use pervade_chainspec::{ValidatorConfig, params::GOVERNANCE_ADDRESS};
+use pervade_contracts::IGovernance::{self, ProposalStatus};
+use pervade_node::{NodeError, dev};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The number of recent closed proposals that `list` shows without `--all`.
+const CLOSED_SHOWN: usize = 5;
+/// The number of recent proposals that `pervade status` checks.
+const PENDING_MAX: usize = 50;
+
+/// Runs `pervade governance`.
+///
+/// # Errors
+/// Returns an error if the account may not vote or the chain rejects the transaction.
+pub fn run(command: GovernanceCommand) -> Result<(), NodeError> {
+    super::block_on(async {
+        match command {
+            GovernanceCommand::ProposeValidator(args) => {
+                let ValidatorConfig { account, public_key, power } = args.validator;
+                let change = GovernanceChange::Validator { account, public_key, power };
+                propose(&voter(&args.proposal.account).await?, &change, args.fund, &args.proposal).await
+            }
+            GovernanceCommand::RemoveValidator(args) => {
+                let change = GovernanceChange::Validator { account: args.account, public_key: Bytes::new(), power: 0 };
+                propose(&voter(&args.proposal.account).await?, &change, U256::ZERO, &args.proposal).await
+            }
+            GovernanceCommand::RotateValidator(args) => rotate::run(&args).await,
+            GovernanceCommand::Propose(command) => {
+                let (change, proposal) = command.into_change()?;
+                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
+            }
+            GovernanceCommand::Vote(args) => vote(&args).await,
+            GovernanceCommand::List(args) => list(&args).await,
+            GovernanceCommand::Show(args) => show(&args).await,
+        }
+    })?
+}
+
+/// Opens the voting account from the keystore. On a development chain, it defaults to the validator's public
+/// development key.
+async fn voter(args: &AccountArgs) -> Result<Account, NodeError> {
+    if args.key.is_none() {
+        let (node, public) = (Remote::new(&args.rpc), dev::validator()?);
+        if matches!(ballot::current_validators(&node).await?.as_slice(), [only] if only.account == public.address()) {
+            return Account::with_key(node, public).await;
+        }
+    }
+    Account::open(args).await
+}
+
+/// Submits a proposal, which counts as a vote in favor, and prints the next steps. If needed, it first funds the
+/// account of a proposed key.
+async fn propose(voter: &Account, change: &GovernanceChange, fund: U256, args: &ProposalArgs) -> Result<(), NodeError> {
+    if !args.force {
+        quorum::ensure_quorum(&voter.node, change).await?;
+    }
+    if let Some(account) = change.key().and_then(ballot::key_account)
+        && !fund.is_zero()
+        && account != voter.address()
+        && !ballot::proposed_key(&voter.node, account).await?.can_pay
+    {
+        voter.transact(account, fund, Bytes::new()).await?;
+        print_field("funded", &format!("{account} with {}, for its own vote", units::format_wei(fund.saturating_to())));
+    }
+    let (action, arguments) = change.encode();
+    let call = IGovernance::proposeCall { action, arguments, expiry: now_s().saturating_add(args.open_s) };
+    let receipt = voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    // The first log is `Proposed`, and its first indexed argument is the proposal ID.
+    let number = serde_json::from_value::<B256>(receipt["logs"][0]["topics"][1].clone());
+    let number = number.map_err(|_| voter.node.error("the receipt does not contain a proposal ID".into()))?;
+    print_ballot(&ballot::load_details(&voter.node, U256::from_be_bytes(number.0), now_s()).await?);
+    Ok(())
+}
+
+async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
+    let voter = voter(&args.account).await?;
+    if !args.against && !args.force {
+        let ballot = ballot::load_summary(&voter.node, args.proposal, Vec::new(), now_s()).await?;
+        quorum::ensure_quorum(&voter.node, &ballot.change).await?;
+    }
+    let call = IGovernance::voteCall { proposalId: args.proposal, support: !args.against };
+    voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    print_field("voted", if args.against { "against it" } else { "for it" });
+    let ballot = ballot::load_details(&voter.node, args.proposal, now_s()).await?;
+    print_ballot(&ballot);
+    if ballot.status == ProposalStatus::Enacted
+        && ballot.change.key().and_then(ballot::key_account) == Some(voter.address())
+    {
+        // The old validator set decides one more block. This transaction produces that block now, so the old key's node
+        // can be stopped.
+        voter.transact(voter.address(), U256::ZERO, Bytes::new()).await?;
+        print_field("next", "the new key is now active: start its node");
+    }
+    Ok(())
+}
+
+async fn list(args: &ListArgs) -> Result<(), NodeError> {
+    let (node, now_s) = (Remote::new(&args.rpc), now_s());
+    let seats = ballot::current_validators(&node).await?;
+    let mut closed = 0;
+    let mut shown = Vec::new();
+    for id in ballot::ids(&node).await?.into_iter().rev() {
+        let ballot = ballot::load_summary(&node, id, seats.clone(), now_s).await?;
+        closed += usize::from(!ballot.is_open());
+        if ballot.is_open() || args.all || closed <= CLOSED_SHOWN {
+            shown.push(ballot);
+        }
+    }
+    if shown.is_empty() {
+        println!("No proposals yet. See `pervade governance propose --help`.");
+    }
+    for ballot in shown.iter().rev() {
+        println!("{:<4}{}\n    {}", ballot.id, ballot.change.describe(now_s), ballot.state(now_s));
+    }
+    Ok(())
+}
+
+async fn show(args: &ShowArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.rpc);
+    match args.proposal {
+        Some(id) => print_ballot(&ballot::load_details(&node, id, now_s()).await?),
+        None => rules::show(&node).await?,
+    }
+    Ok(())
+}
+
+/// Returns a one-line summary of each open proposal, for `pervade status`.
+pub(super) async fn pending(node: &Remote) -> Result<Vec<(U256, String)>, NodeError> {
+    let (seats, now_s) = (ballot::current_validators(node).await?, now_s());
+    let mut pending = Vec::new();
+    for id in ballot::ids(node).await?.into_iter().rev().take(PENDING_MAX) {
+        let ballot = ballot::load_summary(node, id, seats.clone(), now_s).await?;
+        if ballot.is_open() {
+            pending.push((id, format!("{}: {}", ballot.change.describe(now_s), ballot.state(now_s))));
+        }
+    }
+    pending.reverse();
+    Ok(pending)
+}
+
+fn print_ballot(ballot: &Ballot) {
+    ballot.lines(now_s()).iter().for_each(|(label, value)| print_field(label, value));
+}
+
+fn now_s() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
+}

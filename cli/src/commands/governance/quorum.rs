@@ -1,0 +1,132 @@
+//! Checks that the online validators still form a quorum after a validator set change.
+use super::change::GovernanceChange;
+use crate::remote::Remote;
+use pervade_node::NodeError;
+use pervade_rpc_types::{MemberStatus, NodeStatus};
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+/// The number of blocks after which a validator without signatures counts as offline. An online validator can miss a
+/// few, because a certificate is complete with a quorum.
+const BLOCKS_MIN: u64 = 8;
+/// The maximum time to wait for a validator's signature. It spans six empty blocks at the default period.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
+
+/// Returns whether the validator signed or proposed `block` or a later block, or whether no certificates are available.
+fn is_seen_since(member: &MemberStatus, block: u64) -> bool {
+    member.last_blocks == 0 || member.last_seen_block >= block
+}
+
+/// Returns whether the validator has been absent for too many blocks to be merely slow.
+fn is_offline(member: &MemberStatus) -> bool {
+    member.signed_blocks == 0 && member.last_seen_block == 0 && member.last_blocks >= BLOCKS_MIN
+}
+
+/// Rejects a change after which the online validators would have two thirds of the power or less.
+///
+/// An older signature does not show that a validator is still online. If a needed validator did not sign the latest
+/// block, this waits for its next signature.
+///
+/// # Errors
+/// Returns an error that lists the offline validators.
+pub(super) async fn ensure_quorum(node: &Remote, change: &GovernanceChange) -> Result<(), NodeError> {
+    if !matches!(change, GovernanceChange::Validator { .. }) {
+        return Ok(());
+    }
+    let (started, mut head) = (Instant::now(), None);
+    loop {
+        let NodeStatus { members, .. } = node.call("pervade_nodeStatus", json!([])).await?;
+        let is_first = head.is_none();
+        let head = *head.get_or_insert(members.iter().map(|member| member.last_seen_block).max().unwrap_or_default());
+        let Some(reason) = quorum_problem(&members, change, |member| is_seen_since(member, head)) else {
+            return Ok(());
+        };
+        let definite = quorum_problem(&members, change, |member| !is_offline(member));
+        if let Some(reason) = definite.or((started.elapsed() > WAIT_MAX).then_some(reason)) {
+            return Err(NodeError::Setting { setting: "force", reason });
+        }
+        if is_first {
+            eprintln!("waiting for a signature from each validator that is needed after this change");
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+fn quorum_problem(
+    members: &[MemberStatus],
+    change: &GovernanceChange,
+    is_online: impl Fn(&MemberStatus) -> bool,
+) -> Option<String> {
+    let GovernanceChange::Validator { account, power, .. } = change else { return None };
+    let others = || members.iter().filter(|member| member.account != *account);
+    // A new validator counts as online, because it must vote before the change takes effect.
+    let is_changed_online = members.iter().find(|member| member.account == *account).is_none_or(&is_online);
+    let total = others().map(|member| member.power).fold(*power, u64::saturating_add);
+    let online = others().filter(|member| is_online(member)).map(|member| member.power);
+    let online = online.fold(if is_changed_online { *power } else { 0 }, u64::saturating_add);
+    // The chain itself rejects removing the last validator.
+    if total == 0 || u128::from(online) * 3 > u128::from(total) * 2 {
+        return None;
+    }
+    let offline = members.iter().filter(|member| !is_online(member) && (member.account != *account || *power > 0));
+    let offline: Vec<_> = offline.map(|member| member.account.to_string()).collect();
+    Some(format!(
+        "no block could be decided after this change: only power {online} of {total} would be online, and more than two \
+         thirds are needed. {} signed none of the last blocks: restore or remove it first, or use --force to proceed anyway",
+        offline.join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::{Address, Bytes};
+
+    fn member(number: u8, signed_blocks: u64) -> MemberStatus {
+        let last_seen_block = signed_blocks;
+        MemberStatus {
+            account: Address::repeat_byte(number),
+            power: 1,
+            signed_blocks,
+            last_blocks: 32,
+            last_seen_block,
+            ..MemberStatus::default()
+        }
+    }
+
+    fn quorum_problem(members: &[MemberStatus], change: &GovernanceChange) -> Option<String> {
+        super::quorum_problem(members, change, |member| !is_offline(member))
+    }
+
+    #[test]
+    fn waits_for_validator_that_missed_latest_block() {
+        let members = [member(1, 32), member(2, 32), member(3, 32), member(4, 31)];
+        let now = |change| super::quorum_problem(&members, &change, |member| is_seen_since(member, 32));
+        assert_eq!(quorum_problem(&members, &change(3, 0)), None);
+        assert!(now(change(3, 0)).unwrap().contains(&members[3].account.to_string()));
+        assert_eq!((now(change(4, 0)), now(change(5, 1))), (None, None));
+    }
+
+    fn change(number: u8, power: u64) -> GovernanceChange {
+        GovernanceChange::Validator { account: Address::repeat_byte(number), public_key: Bytes::new(), power }
+    }
+
+    #[test]
+    fn rejects_removing_online_validator_before_offline_one() {
+        let members = [member(1, 32), member(2, 30), member(3, 32), member(4, 0)];
+        let reason = quorum_problem(&members, &change(3, 0)).unwrap();
+        assert!(reason.contains("power 2 of 3") && reason.contains(&members[3].account.to_string()), "{reason}");
+        assert_eq!(quorum_problem(&members, &change(4, 0)), None);
+        assert_eq!(quorum_problem(&members, &change(5, 1)), None, "four of five");
+        assert!(quorum_problem(&members, &change(4, 2)).is_some(), "three of five");
+        assert_eq!(quorum_problem(&members, &change(1, 3)), None, "five of six");
+    }
+
+    #[test]
+    fn allows_change_without_enough_signature_history() {
+        let members = [1, 2, 3, 4].map(|number| MemberStatus { last_blocks: BLOCKS_MIN - 1, ..member(number, 0) });
+        assert_eq!(quorum_problem(&members, &change(3, 0)), None);
+        assert_eq!(quorum_problem(&[], &change(3, 1)), None);
+    }
+}

@@ -1,0 +1,25 @@
+//! `pervade governance show` without a proposal: lists the chain's validators, gateways and parameters.
+use super::{ballot, print_field, units::PARAMETERS};
+use crate::remote::Remote;
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::IGovernance;
+use pervade_node::NodeError;
+
+/// Prints the validators, the gateways, and each parameter with its allowed range.
+pub(super) async fn show(node: &Remote) -> Result<(), NodeError> {
+    for seat in ballot::current_validators(node).await? {
+        print_field("validator", &format!("{}, power {}", seat.account, seat.power));
+    }
+    for gateway in node.view(None, GOVERNANCE_ADDRESS, &IGovernance::gatewaysCall {}).await? {
+        print_field("gateway", &gateway.to_string());
+    }
+    for (name, unit) in PARAMETERS {
+        let call = IGovernance::parameterCall { name: B256::right_padding_from(name.as_bytes()) };
+        let found = node.view(None, GOVERNANCE_ADDRESS, &call).await?;
+        let [value, minimum, maximum] =
+            [found.value, found.minimum, found.maximum].map(|number: U256| unit.write(number.saturating_to()));
+        print_field("parameter", &format!("{name}: {value} (allowed range: {minimum} to {maximum})"));
+    }
+    Ok(())
+}

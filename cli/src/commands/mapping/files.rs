@@ -1,0 +1,93 @@
+//! Loads mappings, models and payloads from files.
+use pervade_node::NodeError;
+use pervade_semantics::{
+    Error, Format, Mapping, Model,
+    json::{self, Value},
+    limits::{DOCUMENT_DEPTH_MAX, PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX},
+};
+use std::{
+    fs::File,
+    io::{Read, stdin},
+    path::{Path, PathBuf},
+};
+
+/// Compiles a mapping file against its model. Returns the mapping and the file's bytes.
+pub(in crate::commands) fn load(file: &Path, model: Option<&Path>) -> Result<(Mapping, Vec<u8>), NodeError> {
+    let default_model = file.with_file_name("model.json");
+    let model_file = model.unwrap_or(&default_model);
+    let model =
+        Model::parse(&read(model_file, PROGRAM_BYTES_MAX)?).map_err(|error| mapping_error(model_file, &error))?;
+    let program = read(file, PROGRAM_BYTES_MAX)?;
+    let document = json::parse(&program, DOCUMENT_DEPTH_MAX).map_err(|error| mapping_error(file, &error))?;
+    let format = document.get("format").and_then(Value::as_text).and_then(Format::from_name);
+    let format = format.ok_or_else(|| {
+        let names: Vec<_> = Format::ALL.iter().map(|format| format.name()).collect();
+        file_error(file, format!("/format: must be one of {}", names.join(", ")))
+    })?;
+    let mapping =
+        Mapping::compile(&model, format, &program).map_err(|error| match rule_of_zone(&error, &document) {
+            Some(rule) => file_error(file, format!("{error}; the current rule for this time zone is {rule:?}")),
+            None => mapping_error(file, &error),
+        })?;
+    Ok((mapping, program))
+}
+
+/// Looks up the POSIX TZ rule for a zone name in the system's time zone database, which is not available on chain.
+fn rule_of_zone(error: &Error, document: &Value) -> Option<String> {
+    let Error::InvalidMapping { at, .. } = error else { return None };
+    let pointer = at.strip_suffix("/zone")?;
+    let step = |value: &'_ Value, name: &str| match (value.as_array(), name.parse::<usize>()) {
+        (Some(list), Ok(index)) => list.get(index).cloned(),
+        _ => value.get(name).cloned(),
+    };
+    let time = pointer.split('/').skip(1).try_fold(document.clone(), |value, name| step(&value, name))?;
+    let name = time.get("zone")?.as_text()?.to_owned();
+    let is_name =
+        name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-+".contains(&byte)) && !name.starts_with('/');
+    // RFC 9636, section 3.3: the last line of a TZif file is the rule for future times.
+    let bytes = is_name.then(|| read(&Path::new("/usr/share/zoneinfo").join(name), ZONE_BYTES_MAX).ok())??;
+    let footer = bytes.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next()?;
+    String::from_utf8(footer.to_vec()).ok().filter(|rule| !rule.is_empty())
+}
+
+/// The maximum size of a time zone file. They are typically a few kilobytes.
+const ZONE_BYTES_MAX: usize = 64 * 1024;
+
+pub(super) fn read_payload(payload: &str) -> Result<Vec<u8>, NodeError> {
+    let digits = |text: &str| {
+        let text: String = text.split_whitespace().collect();
+        let digits = text.strip_prefix("0x").unwrap_or(&text);
+        hex::decode(digits).map_err(|error| file_error(Path::new(payload), error.to_string()))
+    };
+    if payload == "-" {
+        let mut bytes = Vec::new();
+        let failed = |source| NodeError::File { action: "read", path: "-".into(), source };
+        stdin().take(limit(PAYLOAD_BYTES_MAX)).read_to_end(&mut bytes).map_err(failed)?;
+        return Ok(bytes);
+    }
+    if payload.starts_with("0x") {
+        return digits(payload);
+    }
+    let bytes = read(Path::new(payload), PAYLOAD_BYTES_MAX.saturating_mul(3))?;
+    if payload.ends_with(".hex") { digits(&String::from_utf8_lossy(&bytes)) } else { Ok(bytes) }
+}
+
+/// Reads at most `bytes_max + 1` bytes, so that the caller can detect an oversized file.
+pub(super) fn read(path: &Path, bytes_max: usize) -> Result<Vec<u8>, NodeError> {
+    let failed = |source| NodeError::File { action: "read", path: path.to_owned(), source };
+    let mut bytes = Vec::new();
+    File::open(path).and_then(|file| file.take(limit(bytes_max)).read_to_end(&mut bytes)).map_err(failed)?;
+    Ok(bytes)
+}
+
+fn limit(bytes_max: usize) -> u64 {
+    u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1)
+}
+
+pub(super) fn mapping_error(file: &Path, error: &Error) -> NodeError {
+    file_error(file, error.to_string())
+}
+
+pub(super) fn file_error(file: impl Into<PathBuf>, reason: String) -> NodeError {
+    NodeError::Mapping { file: file.into(), reason }
+}

@@ -1,0 +1,186 @@
+//! `pervade mapping`: checks and runs mappings offline, and defines them on chain.
+mod files;
+mod init;
+mod run;
+
+use crate::account::{Account, AccountArgs};
+use alloy_primitives::keccak256;
+use clap::{Args, Subcommand};
+pub(super) use files::load;
+use pervade_node::NodeError;
+use pervade_semantics::limits::PROGRAM_BYTES_MAX;
+use std::path::PathBuf;
+
+/// The subcommands of `pervade mapping`.
+#[derive(Debug, Subcommand)]
+pub enum MappingCommand {
+    /// Validate a mapping against its model
+    Check(MappingArgs),
+    /// Decode a payload with a mapping and print the observations
+    Run(RunArgs),
+    /// Generate a draft mapping from an example JSON or SenML payload
+    Init(InitArgs),
+    /// Print the subject ID and the canonical form of an identifier
+    Subject(SubjectArgs),
+    /// Wrap a mapping in the envelope that a network server or message queue puts around payloads
+    Wrap(WrapArgs),
+    /// Define a mapping and its model on chain if they do not exist yet, and print their IDs
+    Define(Box<DefineArgs>),
+}
+
+/// Arguments of `pervade mapping define`.
+#[derive(Debug, Args)]
+pub struct DefineArgs {
+    /// The mapping and its model.
+    #[command(flatten)]
+    pub mapping: MappingArgs,
+    /// The account that pays for the transactions.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade mapping init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Example payload (JSON, or SenML in JSON)
+    #[arg(long, value_name = "FILE")]
+    pub from: PathBuf,
+    /// Model (JSON) [default: the bundled model that best matches the example]
+    #[arg(long, value_name = "FILE")]
+    pub model: Option<PathBuf>,
+}
+
+/// Arguments of `pervade mapping subject`.
+#[derive(Debug, Args)]
+pub struct SubjectArgs {
+    /// Identifier, such as an EPC URN, a GS1 Digital Link, a device URN, a MAC address or any string
+    #[arg(value_name = "TEXT")]
+    pub text: String,
+}
+
+/// Arguments of `pervade mapping wrap`.
+#[derive(Debug, Args)]
+pub struct WrapArgs {
+    /// Envelope: a mapping document whose "content" has no "mapping" yet, such as those in contracts/envelopes
+    #[arg(value_name = "ENVELOPE")]
+    pub envelope: PathBuf,
+    /// Mapping document of the device
+    #[arg(value_name = "MAPPING")]
+    pub mapping: PathBuf,
+}
+
+/// A mapping file and its model.
+#[derive(Debug, Args)]
+pub struct MappingArgs {
+    /// Mapping document (JSON). Its "format" field specifies the payload format
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Model (JSON) [default: model.json next to the mapping]
+    #[arg(long, value_name = "FILE")]
+    pub model: Option<PathBuf>,
+}
+
+/// Arguments of `pervade mapping run`.
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// The mapping and its model.
+    #[command(flatten)]
+    pub mapping: MappingArgs,
+    /// Payload file, 0x-prefixed hex string, or - for standard input. A file that ends in .hex is read as hex
+    #[arg(value_name = "PAYLOAD", allow_hyphen_values = true)]
+    pub payload: String,
+    /// LoRaWAN port of the payload, for mappings with "port": true
+    #[arg(long, value_name = "PORT")]
+    pub port: Option<u8>,
+    /// Subject of the observations: a 0x-prefixed 32-byte hex string, or an identifier
+    #[arg(long, value_name = "SUBJECT", default_value = "")]
+    pub subject: String,
+    /// Show the input and the outcome of each rule
+    #[arg(long)]
+    pub explain: bool,
+    /// Re-encode the observations with this mapping of the same model, and print that payload instead
+    #[arg(long, value_name = "FILE")]
+    pub to: Option<PathBuf>,
+}
+
+/// Runs `pervade mapping`.
+///
+/// # Errors
+/// Returns an error if a file cannot be read, or if the model, mapping or payload is invalid.
+pub fn run(command: MappingCommand) -> Result<(), NodeError> {
+    match command {
+        MappingCommand::Check(args) => {
+            let (mapping, program) = load(&args.file, args.model.as_deref())?;
+            println!("{}: {} payloads into {}", args.file.display(), mapping.format().name(), mapping.model().iri());
+            println!("document: {} bytes, keccak256 {}", program.len(), keccak256(&program));
+            if let Some(signature) = mapping.signature() {
+                println!("signature: {} ({})", signature.canonical(), signature.hash());
+            }
+            Ok(())
+        }
+        MappingCommand::Run(args) => run::run(&args),
+        MappingCommand::Init(args) => init::run(&args),
+        MappingCommand::Subject(SubjectArgs { text }) => {
+            println!("{} {}", pervade_semantics::subject(&text), pervade_semantics::canonical(&text));
+            Ok(())
+        }
+        MappingCommand::Wrap(args) => wrap(&args),
+        MappingCommand::Define(args) => super::block_on(async {
+            let account = Account::open(&args.account).await?;
+            super::thing::define(&account, &args.mapping.file, args.mapping.model.as_deref()).await.map(drop)
+        })?,
+    }
+}
+
+fn wrap(args: &WrapArgs) -> Result<(), NodeError> {
+    let read = |file: &PathBuf| {
+        let bytes = files::read(file, PROGRAM_BYTES_MAX)?;
+        serde_json::from_slice::<serde_json::Value>(&bytes).map_err(|error| files::file_error(file, error.to_string()))
+    };
+    let (mut envelope, mapping) = (read(&args.envelope)?, read(&args.mapping)?);
+    let content = envelope.get_mut("content").and_then(serde_json::Value::as_object_mut);
+    let content = content
+        .ok_or_else(|| files::file_error(&args.envelope, "/content: must specify where the payload is".into()))?;
+    content.insert("mapping".to_owned(), mapping);
+    println!("{envelope:#}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    fn example(name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts/models").join(name)
+    }
+
+    #[test]
+    fn checks_runs_and_translates_examples() {
+        let file = example("climate/decentlab-dl-blg.mapping.json");
+        run(MappingCommand::Check(MappingArgs { file: file.clone(), model: None })).unwrap();
+        let args = |payload: String| RunArgs {
+            mapping: MappingArgs { file: file.clone(), model: None },
+            payload,
+            port: None,
+            subject: "thing".into(),
+            explain: true,
+            to: Some(example("climate/tasmota-bme280.mapping.json")),
+        };
+        run(MappingCommand::Run(args(example("climate/decentlab-dl-blg.payload.hex").display().to_string()))).unwrap();
+        run(MappingCommand::Run(args("0x0230c50003a40c00810c60".into()))).unwrap();
+        let error = run(MappingCommand::Run(args("0x0230c5".into()))).unwrap_err();
+        assert!(error.to_string().contains("byte 3"), "{error}");
+    }
+
+    #[test]
+    fn errors_name_file_and_location() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("m.json");
+        std::fs::write(&file, r#"{"format":"Json","observations":[{"property":"urn:x","value":"$.a"}]}"#).unwrap();
+        let model = Some(example("climate/model.json"));
+        let error = run(MappingCommand::Check(MappingArgs { file: file.clone(), model })).unwrap_err();
+        assert!(error.to_string().contains("m.json: invalid mapping: /observations/0/property"), "{error}");
+        assert!(run(MappingCommand::Check(MappingArgs { file, model: None })).is_err());
+    }
+}

@@ -1,0 +1,135 @@
+//! `pervade mapping run`: decodes a payload with a mapping and explains every rule that yields no observation.
+use super::{
+    RunArgs,
+    files::{file_error, load, mapping_error, read_payload},
+};
+use alloy_primitives::B256;
+use pervade_node::NodeError;
+use pervade_semantics::{
+    DecodedPayload, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json, subject,
+};
+use std::{path::Path, time::SystemTime};
+
+pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
+    let file = &args.mapping.file;
+    let (mapping, _) = load(file, args.mapping.model.as_deref())?;
+    let payload = with_port(&mapping, read_payload(&args.payload)?, args.port)?;
+    let subject_id = match args.subject.as_str() {
+        "" => B256::ZERO,
+        digits if digits.starts_with("0x") && digits.len() == 66 => digits.parse().map_err(|_| NodeError::Setting {
+            setting: "subject",
+            reason: "expected 64 hexadecimal digits after 0x".into(),
+        })?,
+        text => subject(text),
+    };
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    let mut counter = WorkCounter::default();
+    let explained = mapping.explain(subject_id, &payload, now_ms, &mut counter);
+    if args.explain {
+        explain(&explained);
+    }
+    let shown = Path::new(if args.payload.len() > 64 { "payload" } else { &args.payload });
+    let decoded = match &explained.result {
+        Ok(decoded) => decoded,
+        Err(error) => return Err(file_error(shown, explain_failure(&explained, &error.to_string()))),
+    };
+    if decoded.observations.is_empty() {
+        return Err(file_error(shown, explain_failure(&explained, "the payload yields no observations")));
+    }
+    if let Some(to) = &args.to {
+        write(&mapping, decoded, to, args.mapping.model.as_deref())?;
+    } else if !args.explain {
+        for observation in &decoded.observations {
+            println!("{}", json::write(&observation.to_value(iri_of(&mapping, observation.property))));
+        }
+    }
+    for rejection in &decoded.rejected {
+        eprintln!("rejected, {}: {}", rejection.rule, rejection.reason);
+    }
+    eprintln!("{} observations, {} rejected, {} gas", decoded.observations.len(), decoded.rejected.len(), counter.work);
+    Ok(())
+}
+
+/// Prepends the LoRaWAN port if the mapping expects it. A missing port would shift all offsets by one byte.
+fn with_port(mapping: &Mapping, mut payload: Vec<u8>, port: Option<u8>) -> Result<Vec<u8>, NodeError> {
+    let invalid_port = |reason: &str| NodeError::Setting { setting: "port", reason: reason.to_owned() };
+    match (mapping.expects_port(), port) {
+        (true, Some(port)) => payload.insert(0, port),
+        (true, None) => return Err(invalid_port("the mapping reads the LoRaWAN port: add --port N")),
+        (false, Some(_)) => eprintln!("ignoring --port: the mapping does not have \"port\": true"),
+        (false, None) => {}
+    }
+    Ok(payload)
+}
+
+fn write(from: &Mapping, decoded: &DecodedPayload, to: &Path, model: Option<&Path>) -> Result<(), NodeError> {
+    let (to_mapping, _) = load(to, model)?;
+    if from.model() != to_mapping.model() {
+        return Err(file_error(to, "the mappings use different models".to_owned()));
+    }
+    let written = to_mapping
+        .write(&decoded.observations, &mut WorkCounter::default())
+        .map_err(|error| mapping_error(to, &error))?;
+    match String::from_utf8(written) {
+        Ok(text) if matches!(to_mapping.format(), Format::Json | Format::SenmlJson) => println!("{text}"),
+        Ok(text) => println!("0x{}", hex::encode(text)),
+        Err(bytes) => println!("0x{}", hex::encode(bytes.as_bytes())),
+    }
+    Ok(())
+}
+
+/// Explains, rule by rule, why no observation was decoded.
+fn explain_failure(explained: &Explanation, reason: &str) -> String {
+    let mut text = reason.to_owned();
+    for applied in explained.applied.iter().take(REASONS_MAX) {
+        text.push_str(&format!("\n  {}: {}", applied.rule, describe_rule(applied)));
+    }
+    for rule in &explained.unused {
+        text.push_str(&format!("\n  {rule}: {UNUSED}"));
+    }
+    text
+}
+
+/// The maximum number of rules that an error message lists. `--explain` shows all of them.
+const REASONS_MAX: usize = 10;
+const UNUSED: &str = "not applied: the payload has no matching data";
+
+fn explain(explained: &Explanation) {
+    for applied in &explained.applied {
+        println!("{} {}", applied.rule, applied.property);
+        for (path, found) in &applied.found {
+            println!("    {path}: {found}");
+        }
+        println!("    {}", describe_outcome(&applied.outcome));
+    }
+    for rule in &explained.unused {
+        println!("{rule}\n    {UNUSED}");
+    }
+}
+
+/// Describes the outcome of a rule together with its input values.
+fn describe_rule(applied: &RuleApplication) -> String {
+    let found: Vec<_> = applied.found.iter().map(|(path, found)| format!("{path}: {found}")).collect();
+    match found.is_empty() {
+        true => describe_outcome(&applied.outcome),
+        false => format!("{} ({})", describe_outcome(&applied.outcome), found.join("; ")),
+    }
+}
+
+fn describe_outcome(outcome: &RuleOutcome) -> String {
+    match outcome {
+        RuleOutcome::Observed { value, time, subjects } => {
+            format!("observed {value} at {time}, subjects: {}", subjects.len())
+        }
+        RuleOutcome::ContentDecoded => "opened".to_owned(),
+        RuleOutcome::NoValue => "no value".to_owned(),
+        RuleOutcome::ConditionFalse => "skipped: its condition is false".to_owned(),
+        RuleOutcome::ValueRejected(error) => format!("rejected: {error}"),
+    }
+}
+
+fn iri_of(mapping: &Mapping, property: B256) -> &str {
+    let known = mapping.model().properties().iter().find(|known| known.id == property);
+    known.map_or("", |property| &property.iri)
+}

@@ -1,0 +1,161 @@
+//! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
+pub mod admin;
+pub mod datadir;
+pub mod device;
+pub mod devnet;
+pub mod export;
+pub mod gateway;
+pub mod genesis;
+pub mod governance;
+pub mod import;
+pub mod keys;
+pub mod mapping;
+pub mod new_contract;
+pub mod node;
+pub mod reference;
+pub mod signer;
+pub mod snapshot;
+pub mod status;
+pub mod tables;
+pub mod testnet;
+pub mod thing;
+pub mod verify;
+
+use crate::cli::{Cli, Command, GenesisCommand};
+use clap::Args;
+use pervade_node::{
+    NodeError,
+    config::{ChainOptions, HistoryOptions, StoreOptions, storage_options},
+    datadir::DataDir,
+    logging,
+};
+use pervade_storage::StorageOptions;
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+/// The arguments of commands that open a data directory without running a node.
+#[derive(Debug, Clone, Default, Args)]
+pub struct DataDirArgs {
+    /// The chain and the data directory.
+    #[command(flatten)]
+    pub chain: ChainOptions,
+    /// The storage settings.
+    #[command(flatten)]
+    pub store: StoreOptions,
+    /// The history retention settings.
+    #[command(flatten)]
+    pub history: HistoryOptions,
+}
+
+impl DataDirArgs {
+    /// Returns the data directory.
+    ///
+    /// # Errors
+    /// Returns an error if `--datadir` is not set.
+    pub fn datadir(&self) -> Result<DataDir, NodeError> {
+        let missing =
+            || NodeError::Setting { setting: "datadir", reason: "is required; specify a data directory".into() };
+        self.chain.datadir.clone().map(DataDir::new).ok_or_else(missing)
+    }
+
+    /// Returns the data directory for writing. Logs a warning if root is about to write into another user's directory.
+    ///
+    /// # Errors
+    /// Returns an error if `--datadir` is not set.
+    pub fn datadir_to_write(&self) -> Result<DataDir, NodeError> {
+        let datadir = self.datadir()?;
+        // A directory that does not exist yet will be owned by root.
+        let owner = fs::metadata(datadir.root()).map_or(0, |root| root.uid());
+        if rustix::process::geteuid().is_root() && owner != 0 {
+            tracing::warn!(
+                datadir = %datadir.root().display(),
+                owner,
+                "writing as root into another user's directory; run `chown -R` afterward, or that user's node \
+                 cannot open it"
+            );
+        }
+        Ok(datadir)
+    }
+
+    /// Returns the database options.
+    ///
+    /// # Errors
+    /// Returns an error if a value is out of range.
+    pub fn storage_options(&self) -> Result<StorageOptions, NodeError> {
+        storage_options(&self.store.clone().or_defaults(false), &self.history.clone().or_defaults(false))
+    }
+}
+
+/// Initializes logging and runs the selected subcommand.
+///
+/// # Errors
+/// Returns the subcommand's error.
+pub fn run(cli: Cli) -> Result<(), NodeError> {
+    let verbosity = cli.verbosity();
+    let log = cli.log.clone();
+    if let Command::Node(args) = cli.command {
+        return node::run(*args, log, verbosity);
+    }
+    logging::init(&log.or_defaults(false), verbosity.unwrap_or(3))?;
+    match cli.command {
+        Command::Node(_) => Ok(()),
+        Command::Devnet(args) => devnet::run(&args),
+        Command::Gateway(args) => gateway::run(&args),
+        Command::Signer(args) => signer::run(&args),
+        Command::Testnet(command) => testnet::run(command),
+        Command::Status(args) => status::run(&args),
+        Command::Verify(args) => verify::run(&args),
+        Command::Import(args) => import::run(&args),
+        Command::Export(args) => export::run(&args),
+        Command::Snapshot(command) => snapshot::run(&command),
+        Command::Genesis(GenesisCommand::New(args)) => genesis::new(args),
+        Command::Genesis(GenesisCommand::Check(args)) => genesis::check(args),
+        Command::Admin(command) => admin::run(command),
+        Command::Governance(command) => governance::run(command),
+        Command::Keys(command) => keys::run(command),
+        Command::Datadir(command) => datadir::run(&command),
+        Command::Tables(command) => tables::run(&command),
+        Command::Device(command) => device::run(command),
+        Command::Mapping(command) => mapping::run(command),
+        Command::Completions(args) => reference::completions(&args),
+        Command::Man(args) => reference::man(&args),
+        Command::Thing(command) => thing::run(command),
+        Command::Fleet(command) => thing::fleet::run(command),
+        Command::NewContract(args) => new_contract::run(&args),
+    }
+}
+
+/// Creates a file atomically. `write` writes and syncs a temporary file, which is then renamed, so a file with the
+/// final name is always complete.
+fn write_new<T>(file: &Path, write: impl FnOnce(&Path) -> Result<T, NodeError>) -> Result<T, NodeError> {
+    if file.exists() {
+        return Err(NodeError::file("write", file)(io::ErrorKind::AlreadyExists.into()));
+    }
+    let mut unfinished = file.as_os_str().to_owned();
+    unfinished.push(".part");
+    let unfinished = PathBuf::from(unfinished);
+    let written = write(&unfinished).inspect_err(|_| {
+        // Report the write error even if the cleanup fails.
+        let _ = fs::remove_file(&unfinished);
+    })?;
+    fs::rename(&unfinished, file).map_err(NodeError::file("write", file))?;
+    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(NodeError::file("write", file))?;
+    Ok(written)
+}
+
+/// Prints one line of output as an aligned label and a value.
+fn print_field(label: &str, value: &str) {
+    println!("{label:<11}{value}");
+}
+
+/// Runs a command's future on a new Tokio runtime.
+fn block_on<T>(future: impl Future<Output = T>) -> Result<T, NodeError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime = runtime.map_err(|e| NodeError::Stopped { part: "the runtime", reason: e.to_string() })?;
+    Ok(runtime.block_on(future))
+}

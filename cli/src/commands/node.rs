@@ -1,0 +1,241 @@
+//! `pervade node`: runs a node.
+use alloy_signer_local::PrivateKeySigner;
+use clap::Args;
+use pervade_chainspec::ChainSpec;
+use pervade_node::{
+    NodeError, OpenedChain, bootstrap,
+    config::{LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
+    datadir::DataDir,
+    dev::{DevNetwork, mnemonic_accounts},
+    files,
+    gateway::GatewayRole,
+    keys::{read_keystore, read_password},
+    logging,
+    reload::SettingsSource,
+    service::{Node, Role},
+    shutdown::Shutdown,
+};
+use std::{
+    io::Write as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// Arguments of `pervade node`.
+#[derive(Debug, Args)]
+pub struct NodeArgs {
+    /// TOML configuration file. The command line and the environment take precedence over it
+    #[arg(long, env = "PERVADE_CONFIG", value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Print the effective settings as a configuration file and exit
+    #[arg(long)]
+    pub dump_config: bool,
+    /// Shut down when standard input closes. `pervade devnet` uses this to tie its validators to itself
+    #[arg(long, hide = true)]
+    pub lifeline: bool,
+    /// The node's settings.
+    #[command(flatten)]
+    pub options: NodeOptions,
+}
+
+/// Runs `pervade node` until it receives a signal or hits a fatal error.
+///
+/// # Errors
+/// Returns an error if a setting, the chain or a file is invalid, or if storage fails.
+pub fn run(args: NodeArgs, log: LogOptions, verbosity: Option<u8>) -> Result<(), NodeError> {
+    let options = NodeOptions { log, verbosity: VerbosityOptions { verbosity }, ..args.options };
+    let source = SettingsSource { options, file: args.config };
+    let config = source.read()?;
+    if args.dump_config {
+        let text = toml::to_string(&config)
+            .map_err(|e| NodeError::Setting { setting: "dump-config", reason: e.to_string() })?;
+        print!("{text}");
+        return Ok(());
+    }
+    logging::init(&config.log, config.verbosity.verbosity)?;
+    files::raise_limit(config.network.max_peers)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|e| NodeError::Stopped { part: "the runtime", reason: e.to_string() })?;
+    runtime.block_on(serve(&config, source, args.lifeline))
+}
+
+async fn serve(config: &NodeConfig, source: SettingsSource, lifeline: bool) -> Result<(), NodeError> {
+    let shutdown = Shutdown::default();
+    shutdown.on_signals(crate::exit::force_exit)?;
+    if lifeline {
+        shutdown.on_end_of_input()?;
+    }
+    let (chain, role, banner) = match config.dev.enabled {
+        true => open(config)?,
+        false => {
+            let setup = NodeSetup::read(config)?;
+            bootstrap::prepare(config, &setup.datadir, &setup.spec, &shutdown).await?;
+            if shutdown.is_triggered() {
+                return Ok(());
+            }
+            setup.open(config)?
+        }
+    };
+    let gateway = gateway_role(config, &chain.spec)?;
+    let (chain_id, genesis, head) = (chain.spec.chain_id(), chain.spec.genesis_hash(), chain.storage.head());
+    let datadir = chain.datadir.root().to_owned();
+    // With a remote signer, this process is a validator although it has no key.
+    let role_name = if config.validator.signer.is_some() { "validator" } else { role.name() };
+    let node = match Node::start(config, chain, role, gateway, shutdown).await {
+        // A requested shutdown is not an error.
+        Err(NodeError::Interrupted { waiting_for }) => {
+            tracing::info!(waiting_for, "node stopped during startup");
+            return Ok(());
+        }
+        started => started?,
+    };
+    node.reloader.set_source(source);
+    if let Some(banner) = banner.filter(|_| !config.log.quiet && config.verbosity.verbosity > 1) {
+        let mut text = banner;
+        for (kind, scheme, addr) in [("HTTP:", "http", node.http), ("WebSocket:", "ws", node.ws)] {
+            if let Some(addr) = addr {
+                text += &format!("{kind:11}{scheme}://{addr}\n");
+            }
+        }
+        // Avoid `println!`, which exits at once on a closed pipe and would leave a temporary data directory behind.
+        writeln!(std::io::stdout(), "{text}").map_err(NodeError::file("write", "standard output"))?;
+    }
+    tracing::info!(
+        chain_id,
+        %genesis,
+        height = head.number(),
+        block_hash = %head.hash,
+        datadir = %datadir.display(),
+        role = role_name,
+        http = node.http.map(tracing::field::display),
+        ws = node.ws.map(tracing::field::display),
+        metrics = node.metrics.map(tracing::field::display),
+        "node started"
+    );
+    node.run().await?;
+    tracing::info!("node stopped");
+    Ok(())
+}
+
+/// Loads the embedded gateway's settings. On a development network, its key defaults to the last funded account.
+fn gateway_role(config: &NodeConfig, spec: &ChainSpec) -> Result<Option<GatewayRole>, NodeError> {
+    if config.gateway.is_enabled() && spec.pervade().is_none() {
+        let reason = "this chain does not support things; remove the gateway settings".into();
+        return Err(NodeError::Setting { setting: "gateway", reason });
+    }
+    let dev = match config.dev.enabled && config.gateway.is_enabled() {
+        true => mnemonic_accounts(config.dev.accounts)?.pop(),
+        false => None,
+    };
+    GatewayRole::read(&config.gateway, dev)
+}
+
+/// Opens the configured chain. Returns it with the node's role and, for a development network, the startup banner.
+///
+/// # Errors
+/// Returns an error if a file, the chain or the data directory is invalid.
+pub fn open(config: &NodeConfig) -> Result<(OpenedChain, Role, Option<String>), NodeError> {
+    if config.dev.enabled {
+        let network = DevNetwork::new(&config.dev)?;
+        let banner = network.banner();
+        let account = network.validator.address();
+        let accounts = network.accounts.iter().chain([&network.validator]).cloned().collect();
+        let role = Role::Producer { account, pacing: network.pacing, accounts };
+        return Ok((open_dev(config, network)?, role, Some(banner)));
+    }
+    NodeSetup::read(config)?.open(config)
+}
+
+/// The inputs of a non-development node, before its database is opened.
+struct NodeSetup {
+    datadir: DataDir,
+    spec: Arc<ChainSpec>,
+    role: Role,
+}
+
+impl NodeSetup {
+    /// Reads and validates the key and the genesis, so that mistakes are reported before any slow step.
+    fn read(config: &NodeConfig) -> Result<Self, NodeError> {
+        let missing = || NodeError::Setting { setting: "datadir", reason: "is required".into() };
+        let datadir = DataDir::new(config.chain.datadir.clone().ok_or_else(missing)?);
+        let password = config.operator.password.as_deref();
+        let key = config.validator.key.as_deref().map(|file| read_key(file, password)).transpose()?;
+        let spec = datadir.read_chain(config.chain.chain.as_deref())?;
+        if config.validator.signer.is_some() && spec.pervade().is_none() {
+            let reason = "its genesis has no validators: remove --validator.signer to serve it read-only".into();
+            return Err(NodeError::Chain { reason });
+        }
+        let role = role(&spec, key.as_ref())?;
+        Ok(Self { datadir, spec, role })
+    }
+
+    fn open(self, config: &NodeConfig) -> Result<(OpenedChain, Role, Option<String>), NodeError> {
+        let Self { datadir, role, .. } = self;
+        let (spec, storage) = datadir.open_chain(config.chain.chain.as_deref(), config.storage_options()?)?;
+        Ok((OpenedChain { spec, storage, datadir, temporary: None }, role, None))
+    }
+}
+
+fn open_dev(config: &NodeConfig, network: DevNetwork) -> Result<OpenedChain, NodeError> {
+    let (datadir, temporary) = match &config.chain.datadir {
+        Some(dir) => (DataDir::new(dir), None),
+        None => {
+            let dir = tempfile::Builder::new().prefix("pervade-dev-").tempdir();
+            let dir = dir.map_err(NodeError::file("create", std::env::temp_dir()))?;
+            (DataDir::new(dir.path()), Some(dir))
+        }
+    };
+    let spec = Arc::new(network.spec);
+    let storage = datadir.open(&spec, config.storage_options()?, &network.genesis_json)?;
+    Ok(OpenedChain { spec, storage, datadir, temporary })
+}
+
+fn read_key(file: &Path, password: Option<&Path>) -> Result<PrivateKeySigner, NodeError> {
+    read_keystore(file, &read_password(password)?)
+}
+
+/// Returns the node's role for the given chain and validator key.
+fn role(spec: &ChainSpec, key: Option<&PrivateKeySigner>) -> Result<Role, NodeError> {
+    match (spec.pervade(), key) {
+        // A single validator also runs consensus, so that followers can sync and governance can add validators.
+        (Some(_), key) => Ok(Role::Member { key: key.cloned() }),
+        (None, None) => Ok(Role::ReadOnly),
+        (None, Some(_)) => {
+            let reason = "its genesis has no validators: remove --validator.key to serve it read-only";
+            Err(NodeError::Chain { reason: reason.into() })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_genesis::Genesis;
+    use pervade_chainspec::{NetworkParams, ValidatorConfig};
+    use pervade_node::keys::compressed_public_key;
+
+    fn network(keys: &[&PrivateKeySigner]) -> ChainSpec {
+        let validators = keys
+            .iter()
+            .map(|key| ValidatorConfig { account: key.address(), public_key: compressed_public_key(key), power: 1 })
+            .collect();
+        ChainSpec::from_genesis(ChainSpec::new_network(NetworkParams::new(7, validators)), None).unwrap()
+    }
+
+    #[test]
+    fn pervade_chain_runs_consensus_with_any_number_of_validators() {
+        let (first, second) = (PrivateKeySigner::random(), PrivateKeySigner::random());
+        for spec in [network(&[&first]), network(&[&first, &second])] {
+            assert!(matches!(role(&spec, Some(&first)).unwrap(), Role::Member { key: Some(key) } if key == first));
+            assert!(matches!(role(&spec, None).unwrap(), Role::Member { key: None }));
+        }
+    }
+
+    #[test]
+    fn ethereum_genesis_is_read_only() {
+        let genesis = Genesis { gas_limit: 5_000_000, ..Default::default() };
+        let spec = ChainSpec::from_genesis(genesis, None).unwrap();
+        assert!(matches!(role(&spec, None).unwrap(), Role::ReadOnly));
+        assert!(role(&spec, Some(&PrivateKeySigner::random())).is_err());
+    }
+}

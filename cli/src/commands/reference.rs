@@ -1,0 +1,58 @@
+//! `pervade completions` and `pervade man`: generate shell completions and manual pages.
+use crate::cli::Cli;
+use clap::{Args, CommandFactory};
+use clap_complete::Shell;
+use pervade_node::NodeError;
+use std::{
+    fs,
+    io::{self, Write},
+    path::PathBuf,
+};
+
+/// Arguments of `pervade completions`.
+#[derive(Debug, Args)]
+pub struct CompletionsArgs {
+    /// Shell to generate completions for
+    #[arg(value_enum)]
+    pub shell: Shell,
+}
+
+/// Arguments of `pervade man`.
+#[derive(Debug, Args)]
+pub struct ManArgs {
+    /// Output directory, created if missing
+    #[arg(value_name = "DIR")]
+    pub dir: PathBuf,
+}
+
+/// Runs `pervade completions`.
+///
+/// # Errors
+/// Returns an error if standard output cannot be written.
+pub fn completions(args: &CompletionsArgs) -> Result<(), NodeError> {
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut Cli::command(), "pervade", &mut script);
+    if args.shell == Shell::Fish {
+        script = String::from_utf8_lossy(&script).lines().map(for_argparse).collect::<String>().into_bytes();
+    }
+    io::stdout().write_all(&script).map_err(NodeError::file("write", "standard output"))
+}
+
+/// Patches one line of the fish script. fish's `argparse`, which detects the subcommand, rejects option names with
+/// dots, so the dots are replaced with dashes.
+fn for_argparse(line: &str) -> String {
+    match line.trim_start() {
+        start if start.starts_with("string join ") => format!("{}\n", line.replace('.', "-")),
+        "set -l cmd (commandline -opc)" => "    set -l cmd (commandline -opc | string replace --all . -)\n".into(),
+        _ => format!("{line}\n"),
+    }
+}
+
+/// Runs `pervade man`.
+///
+/// # Errors
+/// Returns an error if the directory cannot be written.
+pub fn man(args: &ManArgs) -> Result<(), NodeError> {
+    fs::create_dir_all(&args.dir).map_err(NodeError::file("create", &args.dir))?;
+    clap_mangen::generate_to(Cli::command(), &args.dir).map_err(NodeError::file("write", &args.dir))
+}

@@ -1,0 +1,113 @@
+//! `pervade snapshot`: exports and imports snapshot files, for backups, new nodes and air-gapped sites.
+use super::{DataDirArgs, write_new};
+use clap::{Args, Subcommand};
+use pervade_node::{
+    NodeError, files,
+    shutdown::Shutdown,
+    snapshot::{self, Destination, SnapshotReader, SnapshotSummary},
+};
+use pervade_storage::{StorageError, StorageOptions};
+use std::{
+    fs::File,
+    io::{BufReader, BufWriter},
+    path::{Path, PathBuf},
+};
+
+/// The maximum number of attempts to open a directory that a running node is changing.
+const ATTEMPTS_MAX: usize = 4;
+/// The size of the file buffer in bytes.
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// The subcommands of `pervade snapshot`.
+#[derive(Debug, Subcommand)]
+pub enum SnapshotCommand {
+    /// Export a verifiable state and all later blocks to a file; the node may keep running. `--history.blocks` sets how
+    /// many recent blocks the snapshot covers
+    Export(SnapshotArgs),
+    /// Initialize an empty data directory from a snapshot file, verified against the genesis file
+    Import(SnapshotArgs),
+}
+
+/// Arguments of `pervade snapshot export` and `pervade snapshot import`.
+#[derive(Debug, Args)]
+pub struct SnapshotArgs {
+    /// The data directory.
+    #[command(flatten)]
+    pub data: DataDirArgs,
+    /// Snapshot file. For an export, it must not exist yet
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+}
+
+/// Runs `pervade snapshot`.
+///
+/// # Errors
+/// Returns an error if the directory or the snapshot file is invalid or cannot be accessed.
+pub fn run(command: &SnapshotCommand) -> Result<(), NodeError> {
+    match command {
+        SnapshotCommand::Export(args) => export(args),
+        SnapshotCommand::Import(args) => import(args),
+    }
+}
+
+fn export(args: &SnapshotArgs) -> Result<(), NodeError> {
+    let summary = write_new(&args.file, |unfinished| {
+        let mut attempt = 1;
+        loop {
+            match export_to(args, unfinished) {
+                Err(error) if attempt < ATTEMPTS_MAX && may_be_torn(&error) => {
+                    tracing::info!(%error, "data directory changed while opening it; retrying");
+                    attempt += 1;
+                }
+                written => break written,
+            }
+        }
+    })?;
+    println!("exported {summary}");
+    Ok(())
+}
+
+fn export_to(args: &SnapshotArgs, path: &Path) -> Result<SnapshotSummary, NodeError> {
+    // Open all database files at once and keep them open, because a running node may delete them. RocksDB reports an
+    // error if the open file limit is too low.
+    let _ = files::raise_limit(0);
+    let options = StorageOptions { read_only: true, open_files_max: -1, ..args.data.storage_options()? };
+    let (spec, storage) = args.data.datadir()?.open_chain(args.data.chain.chain.as_deref(), options)?;
+    let file = File::create(path).map_err(NodeError::file("write", path))?;
+    let name = path.display().to_string();
+    let (summary, output) = snapshot::export(&spec, &storage, BufWriter::with_capacity(BUFFER_BYTES, file), &name)?;
+    let file = output.into_inner().map_err(|error| NodeError::file("write", path)(error.into_error()))?;
+    file.sync_all().map_err(NodeError::file("write", path))?;
+    Ok(summary)
+}
+
+/// Returns whether the error may be caused by a running node that replaced database files while they were being opened.
+fn may_be_torn(error: &NodeError) -> bool {
+    use StorageError::{Corrupt, Database, InvalidSnapshot, MissingContent, UnknownBlock};
+    let NodeError::Storage(error) = error else { return false };
+    matches!(
+        error,
+        Corrupt { .. } | Database { .. } | MissingContent { .. } | UnknownBlock { .. } | InvalidSnapshot { .. }
+    )
+}
+
+fn import(args: &SnapshotArgs) -> Result<(), NodeError> {
+    let (datadir, chain) = (args.data.datadir_to_write()?, args.data.chain.chain.as_deref());
+    let spec = datadir.read_chain(chain)?;
+    let file = File::open(&args.file).map_err(NodeError::file("read", &args.file))?;
+    let name = args.file.display().to_string();
+    let reader = SnapshotReader::open(BufReader::with_capacity(BUFFER_BYTES, file), &name, &spec.genesis_hash())?;
+
+    let shutdown = Shutdown::default();
+    let signals = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let signals = signals.map_err(|e| NodeError::Stopped { part: "signal handling", reason: e.to_string() })?;
+    let _guard = signals.enter();
+    shutdown.on_signals(crate::exit::force_exit)?;
+
+    let destination = Destination { datadir: &datadir, chain, options: &args.data.storage_options()? };
+    match snapshot::import(&spec, destination, reader, &shutdown)? {
+        Some(summary) => println!("imported {summary}"),
+        None => println!("interrupted: run the same import again to resume"),
+    }
+    Ok(())
+}

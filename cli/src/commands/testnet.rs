@@ -1,0 +1,116 @@
+//! `pervade testnet`: generates the files for a network of validators.
+use crate::testnet::{CONFIG_FILE, GENESIS_FILE, Testnet, TestnetPlan};
+use clap::{Args, Subcommand};
+use pervade_chainspec::params;
+use pervade_node::NodeError;
+use pervade_p2p::PORT_DEFAULT;
+use std::{
+    path::PathBuf,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+/// The default block period of a generated network, in milliseconds. It is shorter than the genesis default because
+/// these networks are used interactively.
+const BLOCK_PERIOD_MS: u64 = 200;
+/// The balance of each funded account in ether.
+const BALANCE_ETHER: u64 = 10_000;
+/// The offset of a node's metrics port from its JSON-RPC port, so that several networks on one machine do not collide.
+const METRICS_PORT_OFFSET: u16 = 1_000;
+
+/// The subcommands of `pervade testnet`.
+#[derive(Debug, Subcommand)]
+pub enum TestnetCommand {
+    /// Generate the genesis, keys, node settings, a Docker Compose file and systemd units for a new network
+    Init(InitArgs),
+}
+
+/// Arguments of `pervade testnet init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Output directory, which must not contain a network yet
+    #[arg(long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order [default: all on
+    /// this machine, on consecutive ports]
+    #[arg(long = "host", value_name = "HOST")]
+    pub hosts: Vec<String>,
+    /// The parameters of the network.
+    #[command(flatten)]
+    pub network: NetworkArgs,
+    /// JSON-RPC HTTP port of the first node
+    #[arg(long = "http.port", value_name = "PORT", default_value_t = 8545)]
+    pub http_port: u16,
+}
+
+/// The parameters of a new network.
+#[derive(Debug, Clone, Args)]
+pub struct NetworkArgs {
+    /// Number of validators
+    #[arg(long, value_name = "N", default_value_t = 4)]
+    pub validators: usize,
+    /// Chain ID (EIP-155) of a new network
+    #[arg(long, value_name = "ID", default_value_t = params::DEV_CHAIN_ID)]
+    pub chain_id: u64,
+    /// Minimum time between blocks with transactions in a new network, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = BLOCK_PERIOD_MS)]
+    pub block_period_ms: u64,
+    /// Maximum time between blocks in a new network, in milliseconds; 0 disables empty blocks
+    #[arg(long, value_name = "MS", default_value_t = params::EMPTY_BLOCK_PERIOD_MS_DEFAULT)]
+    pub empty_block_period_ms: u64,
+    /// Block gas limit of a new network
+    #[arg(long, value_name = "GAS", default_value_t = params::GAS_LIMIT_DEFAULT)]
+    pub gas_limit: u64,
+    /// Peer-to-peer port of the first node in a new network
+    #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
+    pub port: u16,
+}
+
+impl NetworkArgs {
+    /// Returns the plan for a network on the given hosts.
+    pub fn plan(&self, hosts: Vec<String>, http_port: u16) -> TestnetPlan {
+        TestnetPlan {
+            validators: self.validators,
+            chain_id: self.chain_id,
+            block_period_ms: self.block_period_ms,
+            empty_block_period_ms: self.empty_block_period_ms,
+            gas_limit: self.gas_limit,
+            balance_ether: BALANCE_ETHER,
+            public_accounts: hosts.is_empty(),
+            hosts,
+            port: self.port,
+            http_port,
+            metrics_port: http_port.saturating_add(METRICS_PORT_OFFSET),
+        }
+    }
+}
+
+/// Runs `pervade testnet`.
+///
+/// # Errors
+/// Returns an error if the directory already contains a network, the parameters are invalid, or a file cannot be
+/// written.
+pub fn run(command: TestnetCommand) -> Result<(), NodeError> {
+    let TestnetCommand::Init(args) = command;
+    let plan = args.network.plan(args.hosts, args.http_port);
+    let testnet = Testnet::create(&args.dir, &plan, unix_time())?;
+    println!("chain id   {}", testnet.spec.chain_id());
+    println!("genesis    {} ({})", testnet.spec.genesis_hash(), args.dir.join(GENESIS_FILE).display());
+    for (index, validator) in testnet.validators.iter().enumerate() {
+        let endpoints = plan.endpoints(index);
+        println!(
+            "node {index:<6}{} at {}:{} ({})",
+            validator.account,
+            endpoints.host,
+            endpoints.port,
+            validator.dir.display()
+        );
+    }
+    println!("funded     the validators' accounts, {BALANCE_ETHER} ether each");
+    println!("Start each node in its directory: pervade node --config {CONFIG_FILE}");
+    Ok(())
+}
+
+/// Returns the current Unix time in seconds.
+pub(super) fn unix_time() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}

@@ -1,0 +1,214 @@
+//! `pervade thing add`: performs all the steps needed before a contract can watch a thing.
+use super::{
+    Operation,
+    definitions::define,
+    description::{self, BrokerEndpoint},
+    grant, names, print_field,
+};
+use crate::account::{Account, AccountArgs};
+use alloy_primitives::{Address, B256, Bytes};
+use clap::{Args, ValueEnum};
+use pervade_chainspec::params::{DESCRIPTION_BYTES_MAX, THINGS_ADDRESS};
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+use pervade_rpc_types::GatewayStatus;
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Arguments of `pervade thing add`.
+#[derive(Debug, Args)]
+pub struct AddArgs {
+    /// ID of the thing, as a URI such as urn:example:cellar
+    #[arg(value_name = "ID")]
+    pub id: String,
+    /// MQTT topic that the device publishes to, such as mqtt://broker/plant/cellar
+    #[arg(long, value_name = "URL", conflicts_with_all = ["amqp", "description"])]
+    pub mqtt: Option<String>,
+    /// AMQP queue that the device publishes to, such as amqp://broker/vhost/queue
+    #[arg(long, value_name = "URL", conflicts_with = "description")]
+    pub amqp: Option<String>,
+    /// Thing Description (JSON) of the thing, or the Thing Model of a fleet
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp"])]
+    pub description: Option<PathBuf>,
+    /// Mapping (JSON) that decodes the messages. Without one, payloads stay raw bytes
+    #[arg(long, value_name = "FILE")]
+    pub mapping: Option<PathBuf>,
+    /// Model (JSON) of the mapping [default: model.json next to the mapping]
+    #[arg(long, value_name = "FILE", requires = "mapping")]
+    pub model: Option<PathBuf>,
+    /// Name of the property that the topic or queue carries (default: state). With --description, a property or event
+    /// that the mapping decodes; can be repeated
+    #[arg(long = "property", value_name = "NAME")]
+    pub properties: Vec<String>,
+    /// Log in to the broker with the credentials in the gateway's configuration
+    #[arg(long)]
+    pub login: bool,
+    /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
+    #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
+    pub cipher: Option<String>,
+    /// Account of a gateway that serves the thing; can be repeated [default: the node's embedded gateway]
+    #[arg(long = "gateway", value_name = "ADDRESS")]
+    pub gateways: Vec<Address>,
+    /// Minimum trust level for messages that the device does not sign
+    #[arg(long, value_name = "LEVEL", value_enum, default_value_t = TrustLevel::Gateway)]
+    pub min_trust: TrustLevel,
+    /// Contract that may read and watch the thing; can be repeated
+    #[arg(long = "grant", value_name = "CONTRACT")]
+    pub grants: Vec<Address>,
+    /// The account that will own the thing.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// The minimum trust level for a thing's unsigned messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum TrustLevel {
+    /// One of the thing's gateways attests the message
+    Gateway,
+    /// More than two thirds of the thing's gateways attest the same message
+    Quorum,
+}
+
+/// Registers the thing or updates what has changed, and prints each step.
+pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
+    if names::is_fleet(&args.id) || args.mqtt.as_ref().is_some_and(|url| url.contains(['+', '#']) || url.contains("{{"))
+    {
+        let reason = "a thing has a single ID and topic; use `pervade fleet add` for placeholders and wildcards".into();
+        return Err(NodeError::Argument { name: "ID", reason });
+    }
+    let (account, thing) = describe_and_register(args).await?;
+    connect(&account, thing, args).await?;
+    println!("\nWatch its data: pervade thing watch {}", args.id);
+    Ok(())
+}
+
+/// Defines the mapping and registers the thing or fleet. Returns the owner's account and the on-chain ID.
+pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B256), NodeError> {
+    // Validate the description before sending any transaction.
+    describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
+    let account = Account::open(&args.account).await?;
+    print_field("account", &account.address().to_string());
+    let mapping = match &args.mapping {
+        Some(file) => Some(define(&account, file, args.model.as_deref()).await?),
+        None => None,
+    };
+    let description = describe(args, mapping)?;
+    let thing = register(&account, &args.id, description).await?;
+    Ok((account, thing))
+}
+
+/// Sets the thing's minimum trust level, gateways and grants.
+pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
+    let gateways = match args.gateways.as_slice() {
+        [] => embedded_gateway(account).await?,
+        named => named.to_vec(),
+    };
+    let (minimum, description) = match args.min_trust {
+        TrustLevel::Gateway => (IThings::TrustLevel::Gateway, "gateway: one gateway's attestation is enough"),
+        TrustLevel::Quorum => (IThings::TrustLevel::Quorum, "quorum: more than two thirds of the gateways must attest"),
+    };
+    // Set the trust level before assigning gateways. They receive the broker's retained messages at once, and those
+    // would otherwise be rejected.
+    account.send(THINGS_ADDRESS, &IThings::setMinTrustLevelCall { thing, minimum }).await?;
+    print_field("min trust", description);
+    let all: Vec<_> = gateways.iter().map(Address::to_string).collect();
+    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await?;
+    print_field("gateways", &all.join(", "));
+    for consumer in &args.grants {
+        let operations = Operation::Read.bit() | Operation::Watch.bit();
+        grant(account, thing, *consumer, operations, u64::MAX).await?;
+    }
+    Ok(())
+}
+
+fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> {
+    if let Some(file) = &args.description {
+        let text = std::fs::read(file).map_err(NodeError::file("read", file))?;
+        return description::from_file(file, &text, mapping, &args.properties);
+    }
+    let (scheme, url) = match &args.mqtt {
+        Some(url) => ("mqtt", url.as_str()),
+        None => ("amqp", args.amqp.as_deref().unwrap_or_default()),
+    };
+    description::check_address(scheme, url)?;
+    let property = match args.properties.as_slice() {
+        [] => "state",
+        [property] => property,
+        _ => {
+            return Err(NodeError::Setting {
+                setting: "property",
+                reason: "a topic or queue carries only one property".into(),
+            });
+        }
+    };
+    let source = BrokerEndpoint { url, property, has_login: args.login, cipher: args.cipher.as_deref() };
+    Ok(description::from_source(&args.id, &source, mapping))
+}
+
+/// Registers a keyless thing in the account's namespace, or updates its description.
+async fn register(account: &Account, id: &str, description: String) -> Result<B256, NodeError> {
+    if description.len() > DESCRIPTION_BYTES_MAX {
+        let reason = format!("has {} bytes, but the limit is {DESCRIPTION_BYTES_MAX}", description.len());
+        return Err(NodeError::Setting { setting: "description", reason });
+    }
+    let known = names::get(&account.node, names::keyless_id(account.address(), id)).await?;
+    let label = if names::is_fleet(id) { "fleet" } else { "thing" };
+    if known.is_none() && names::is_fleet(id) {
+        let register = IThings::registerFleetCall { id: id.to_owned(), model: description.into_bytes().into() };
+        let fleet = account.send(THINGS_ADDRESS, &register).await?;
+        print_field(label, &format!("{fleet}  {id}"));
+        return Ok(fleet);
+    }
+    let Some(known) = known else {
+        let register = IThings::registerCall {
+            id: id.to_owned(),
+            keyType: IThings::KeyType::None,
+            key: Bytes::new(),
+            description: description.into_bytes().into(),
+            possession: Bytes::new(),
+        };
+        let thing = account.send(THINGS_ADDRESS, &register).await?;
+        print_field(label, &format!("{thing}  {id}"));
+        return Ok(thing);
+    };
+    let thing = known.thing;
+    if known.description != description {
+        let update = IThings::updateCall { thing, description: description.into_bytes().into() };
+        account.send(THINGS_ADDRESS, &update).await?;
+    }
+    print_field(label, &format!("{thing}  {id}, already registered"));
+    Ok(thing)
+}
+
+/// Registers a thing that represents a topic shared by devices that sign their own messages. Without `gateway`, the
+/// node's embedded gateway serves it.
+///
+/// # Errors
+/// Returns an error if the chain rejects a transaction or no gateway is available.
+pub(in crate::commands) async fn register_station(
+    account: &Account,
+    id: &str,
+    topic: &str,
+    gateway: Option<Address>,
+) -> Result<(), NodeError> {
+    let source = BrokerEndpoint { url: topic, property: "messages", has_login: false, cipher: None };
+    let thing = register(account, id, description::from_source(id, &source, None)).await?;
+    let gateways = match gateway {
+        Some(gateway) => vec![gateway],
+        None => embedded_gateway(account).await?,
+    };
+    print_field("gateway", &gateways.iter().map(Address::to_string).collect::<String>());
+    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await.map(drop)
+}
+
+/// Returns the account of the node's embedded gateway.
+async fn embedded_gateway(account: &Account) -> Result<Vec<Address>, NodeError> {
+    let status: Option<GatewayStatus> = account.node.call("pervade_gatewayStatus", json!([])).await?;
+    status.map(|status| vec![status.account]).ok_or_else(|| NodeError::Setting {
+        setting: "gateway",
+        reason:
+            "is required because this node has no embedded gateway. Specify the account of a gateway that can reach \
+             the broker"
+                .into(),
+    })
+}

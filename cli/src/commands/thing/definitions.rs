@@ -1,0 +1,100 @@
+//! Defines models and mappings on chain, and reads them back.
+use super::print_field;
+use crate::{account::Account, commands::mapping::load, remote::Remote};
+use alloy_primitives::B256;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::ISemantics;
+use pervade_node::NodeError;
+use pervade_semantics::{Error, Format, Mapping, Model, Property, ValueKind};
+use std::path::Path;
+
+/// Defines the mapping in `file` and its model if they do not exist yet. Returns the mapping ID.
+///
+/// # Errors
+/// Returns an error if a file is invalid or the chain rejects it.
+pub(in crate::commands) async fn define(
+    account: &Account,
+    file: &Path,
+    model: Option<&Path>,
+) -> Result<B256, NodeError> {
+    let (mapping, program) = load(file, model)?;
+    define_compiled(account, &file.display().to_string(), &mapping, program).await
+}
+
+/// Like [`define`], but takes the documents as bytes. The mapping must be for JSON payloads.
+///
+/// # Errors
+/// Returns an error if a document is invalid or the chain rejects it.
+pub(in crate::commands) async fn define_text(
+    account: &Account,
+    name: &str,
+    model: &[u8],
+    program: &[u8],
+) -> Result<B256, NodeError> {
+    let invalid = |error: Error| NodeError::Mapping { file: name.into(), reason: error.to_string() };
+    let model = Model::parse(model).map_err(invalid)?;
+    let mapping = Mapping::compile(&model, Format::Json, program).map_err(invalid)?;
+    define_compiled(account, name, &mapping, program.to_vec()).await
+}
+
+async fn define_compiled(
+    account: &Account,
+    name: &str,
+    mapping: &Mapping,
+    program: Vec<u8>,
+) -> Result<B256, NodeError> {
+    let properties = mapping.model().properties().iter().map(|property| ISemantics::Property {
+        property: property.id,
+        iri: property.iri.clone(),
+        kind: kind(property.kind),
+        unit: property.unit.clone(),
+        exponent: property.exponent,
+        minimum: property.minimum,
+        maximum: property.maximum,
+    });
+    let iri = mapping.model().iri().to_owned();
+    let define = ISemantics::defineModelCall { iri: iri.clone(), properties: properties.collect() };
+    // Both IDs are content hashes, so `eth_call` returns the right ID whether or not the definition exists.
+    let model = account.view(SEMANTICS_ADDRESS, &define).await?;
+    if account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await.is_err() {
+        account.send(SEMANTICS_ADDRESS, &define).await?;
+    }
+    print_field("model", &format!("{model}  {iri}"));
+    let define = ISemantics::defineMappingCall { model, format: format(mapping.format()), program: program.into() };
+    let id = account.view(SEMANTICS_ADDRESS, &define).await?;
+    if account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await.is_err() {
+        account.send(SEMANTICS_ADDRESS, &define).await?;
+    }
+    print_field("mapping", &format!("{id}  {name}"));
+    Ok(id)
+}
+
+/// Reads a mapping and its model from the chain and compiles them.
+pub(super) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError> {
+    let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
+    let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
+    let property = |found: ISemantics::Property| {
+        let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = found;
+        Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
+    };
+    let compile = || {
+        let model = Model::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
+        Mapping::compile(&model, *Format::ALL.get(mapping.format as usize)?, &mapping.program).ok()
+    };
+    compile().ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
+}
+
+fn kind(kind: ValueKind) -> ISemantics::ValueKind {
+    match kind {
+        ValueKind::Number => ISemantics::ValueKind::Number,
+        ValueKind::Text => ISemantics::ValueKind::Text,
+        ValueKind::Bool => ISemantics::ValueKind::Bool,
+        ValueKind::Bytes => ISemantics::ValueKind::Bytes,
+        ValueKind::Position => ISemantics::ValueKind::Position,
+    }
+}
+
+fn format(format: Format) -> ISemantics::Format {
+    let index = Format::ALL.iter().zip(0u8..).find(|(known, _)| **known == format).map(|(_, index)| index);
+    index.and_then(|index| ISemantics::Format::try_from(index).ok()).unwrap_or(ISemantics::Format::__Invalid)
+}

@@ -1,0 +1,219 @@
+//! Builds Thing Descriptions from command line arguments.
+use super::names::is_fleet;
+use alloy_primitives::B256;
+use pervade_gateway::{CIPHER_TERM, MAPPING_TERM, Operation, Thing};
+use pervade_node::NodeError;
+use serde_json::{Value, json};
+use std::path::Path;
+
+/// The broker endpoint of a thing that has no Thing Description of its own.
+pub(super) struct BrokerEndpoint<'a> {
+    /// The endpoint URL, such as `mqtt://broker/topic` or `amqp://broker/vhost/queue`.
+    pub(super) url: &'a str,
+    /// The name of the property that the endpoint carries.
+    pub(super) property: &'a str,
+    /// Whether the broker requires a user name and password.
+    pub(super) has_login: bool,
+    /// The encryption format of the telegrams, if any.
+    pub(super) cipher: Option<&'a str>,
+}
+
+/// Builds the description of a thing with one property that is delivered through a broker.
+pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option<B256>) -> String {
+    let scheme = if source.has_login { "basic" } else { "nosec" };
+    // Topic names may contain spaces.
+    let mut form = json!({ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] });
+    if is_fleet(id)
+        && let Some((split, _)) = source.url.match_indices('/').nth(2)
+    {
+        // Placeholder values may contain spaces too and are never URL-encoded, so use a raw topic filter.
+        let (broker, path) = source.url.split_at(split);
+        (form["href"], form["mqv:filter"]) = (broker.into(), path[1..].replace("%20", " ").into());
+    }
+    let mut property = json!({
+        "readOnly": true, "observable": true,
+        "forms": [form],
+    });
+    attach_mapping(&mut property, mapping);
+    if let Some(cipher) = source.cipher {
+        property[CIPHER_TERM] = cipher.into();
+    }
+    let mut description = json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1",
+        "id": id,
+        "title": id.rsplit([':', '/']).next().filter(|name| !name.is_empty()).unwrap_or(id),
+        "securityDefinitions": { "broker": { "scheme": scheme } },
+        "security": "broker",
+        "properties": { source.property: property },
+    });
+    if is_fleet(id) {
+        description["@type"] = "tm:ThingModel".into();
+    }
+    description.to_string()
+}
+
+/// Builds the description that `pervade thing add` or `pervade fleet add` would generate for a URL.
+pub(in crate::commands) fn from_url(url: &str, property: &str) -> String {
+    let id = if is_fleet(url) || url.contains('+') { "urn:example:{{THING}}" } else { "urn:example:thing" };
+    from_source(id, &BrokerEndpoint { url, property, has_login: false, cipher: None }, None)
+}
+
+/// Checks that a URL has the form `SCHEME://broker/name`, with or without TLS, and contains no credentials.
+pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeError> {
+    let invalid = |reason: String| Err(NodeError::Setting { setting: scheme, reason });
+    if has_credentials(url) {
+        return invalid(format!("{CREDENTIALS_ERROR}, and pass --login"));
+    }
+    let rest = url.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://").or(rest.strip_prefix("s://")));
+    match rest.and_then(|rest| rest.split_once('/')) {
+        Some((broker, name)) if !broker.is_empty() && !name.is_empty() => Ok(()),
+        _ if scheme == "mqtt" => invalid("expected mqtt://broker/topic or mqtts://broker/topic".into()),
+        _ => invalid("expected amqp://broker/vhost/queue or amqps://broker/vhost/queue".into()),
+    }
+}
+
+const CREDENTIALS_ERROR: &str = "the URL contains a user name or password, but the chain is public: put them under [[credential]] \
+                      in the gateway's configuration file";
+
+fn has_credentials(url: &str) -> bool {
+    let Some((_, rest)) = url.split_once("://") else { return false };
+    let authority = rest.split('/').next().unwrap_or_default();
+    // A password may contain a slash. In that case, the text after the colon is not a port.
+    let is_port = |port: &str| port.ends_with([']', '}']) || port.parse::<u16>().is_ok();
+    authority.contains('@') || rest.contains('@') && authority.rsplit_once(':').is_some_and(|(_, port)| !is_port(port))
+}
+
+/// Returns whether any `href` or `base` in the document contains credentials.
+fn contains_credentials(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(contains_credentials),
+        Value::Object(members) => members.iter().any(|(name, value)| match (name.as_str(), value) {
+            ("href" | "base", Value::String(url)) => has_credentials(url),
+            _ => contains_credentials(value),
+        }),
+        _ => false,
+    }
+}
+
+/// Reads a Thing Description and attaches `mapping` to the properties and events in `named`. If `named` is empty, the
+/// mapping goes to the only subscribable affordance that has none.
+///
+/// # Errors
+/// Returns an error if the description is invalid or contains credentials, or if the mapping's target is ambiguous.
+pub(super) fn from_file(
+    file: &Path,
+    text: &[u8],
+    mapping: Option<B256>,
+    named: &[String],
+) -> Result<String, NodeError> {
+    let invalid_file = |reason: String| NodeError::Mapping { file: file.to_owned(), reason };
+    let text = compact(text).map_err(|error| invalid_file(error.to_string()))?;
+    let thing = Thing::parse(text.as_bytes()).map_err(|failure| invalid_file(failure.to_string()))?;
+    let mut document: Value = serde_json::from_str(&text).map_err(|error| invalid_file(error.to_string()))?;
+    if contains_credentials(&document) {
+        return Err(invalid_file(CREDENTIALS_ERROR.into()));
+    }
+    let mut subscribable = thing.subscribable();
+    let all = subscribable.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ");
+    let invalid = |reason: String| Err(NodeError::Setting { setting: "property", reason });
+    if let Some(name) = named.iter().find(|name| subscribable.iter().all(|(_, known)| known != *name)) {
+        return invalid(format!("{name} is not a subscribable property or event: expected one of {all}"));
+    }
+    match named {
+        [] => subscribable.retain(|(operation, name)| thing.mapping(*operation, name).is_none()),
+        _ => subscribable.retain(|(_, name)| named.contains(name)),
+    }
+    if mapping.is_some() && named.is_empty() && subscribable.len() > 1 {
+        return invalid(format!("is required: specify each affordance that the mapping decodes, out of {all}"));
+    }
+    for (operation, name) in subscribable {
+        let kind = if operation == Operation::SubscribeEvent { "events" } else { "properties" };
+        if let Some(affordance) = document.get_mut(kind).and_then(|all| all.get_mut(&name)) {
+            attach_mapping(affordance, mapping);
+        }
+    }
+    Ok(document.to_string())
+}
+
+/// Minifies a description for the chain, where whitespace counts toward the size limit, and strips a byte order mark.
+pub(in crate::commands) fn compact(text: &[u8]) -> Result<String, serde_json::Error> {
+    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    serde_json::from_slice::<Value>(text).map(|document| document.to_string())
+}
+
+fn attach_mapping(affordance: &mut Value, mapping: Option<B256>) {
+    if let (Some(members), Some(mapping)) = (affordance.as_object_mut(), mapping) {
+        members.insert(MAPPING_TERM.into(), mapping.to_string().into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_precompiles::things::check_description;
+
+    const ID: &str = "urn:example:cellar";
+
+    #[test]
+    fn description_from_url_is_valid_on_chain() {
+        let mapping = B256::repeat_byte(7);
+        let source = BrokerEndpoint {
+            url: "mqtt://broker.example/plant/cellar",
+            property: "state",
+            has_login: false,
+            cipher: None,
+        };
+        let description = from_source(ID, &source, Some(mapping));
+        check_description(ID, description.as_bytes()).unwrap();
+        let thing = Thing::parse(description.as_bytes()).unwrap();
+        assert_eq!(thing.subscribable(), [(Operation::ObserveProperty, "state".to_owned())]);
+        assert_eq!(thing.mapping(Operation::ObserveProperty, "state"), Some(mapping));
+    }
+
+    #[test]
+    fn keeps_existing_mappings() {
+        let (named, given) = (B256::repeat_byte(1), B256::repeat_byte(2));
+        let form = json!([{ "href": "mqtt://b.example/t", "op": "subscribeevent" }]);
+        let text = json!({ "events": { "a": { "forms": form, MAPPING_TERM: named }, "b": { "forms": form } } });
+        let text = format!("\u{feff}{text:#}{}", " ".repeat(16 << 10));
+        let description = from_file(Path::new("td.json"), text.as_bytes(), Some(given), &[]).unwrap();
+        let thing = Thing::parse(description.as_bytes()).unwrap();
+        let mapping = |name| thing.mapping(Operation::SubscribeEvent, name);
+        assert_eq!((mapping("a"), mapping("b")), (Some(named), Some(given)));
+    }
+
+    #[test]
+    fn attaches_mapping_only_to_named_affordances() {
+        let form = json!({ "forms": [{ "href": "mqtt://b.example/t", "op": "observeproperty" }] });
+        let (text, given) =
+            (json!({ "properties": { "heat": form, "humidity": form } }).to_string(), B256::repeat_byte(2));
+        let description = |named: &[String]| from_file(Path::new("td.json"), text.as_bytes(), Some(given), named);
+        let thing = Thing::parse(description(&["heat".into()]).unwrap().as_bytes()).unwrap();
+        assert_eq!(
+            ["heat", "humidity"].map(|name| thing.mapping(Operation::ObserveProperty, name)),
+            [Some(given), None]
+        );
+        for named in [&[][..], &["hat".into()]] {
+            assert!(description(named).unwrap_err().to_string().ends_with("heat, humidity"));
+        }
+    }
+
+    #[test]
+    fn rejects_credentials_and_incomplete_urls() {
+        for valid in ["mqtt://b/t", "mqtts://b:8883/a@b", "mqtt://[::1]/a@b", "mqtt://b:{{PORT}}/a@b/{{N}}"] {
+            check_address("mqtt", valid).unwrap();
+        }
+        for secret in ["mqtt://plant:S3cret@b:1883/t", "mqtt://plant@b/t", "mqtt://plant:S3/cret@b/t"] {
+            let error = check_address("mqtt", secret).unwrap_err().to_string();
+            assert!(error.contains("--login") && !error.contains("S3"), "{error}");
+            let text = json!({ "events": { "a": { "forms": [{ "href": secret }] } } }).to_string();
+            assert!(from_file(Path::new("td.json"), text.as_bytes(), None, &[]).is_err());
+        }
+        for incomplete in ["b:1883/t", "mqtt://b", "mqtt://b/", "mqtt:///t", "amqp://b/t"] {
+            assert!(
+                check_address("mqtt", incomplete).unwrap_err().to_string().contains("expected mqtt://"),
+                "{incomplete}"
+            );
+        }
+    }
+}

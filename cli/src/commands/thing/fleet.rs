@@ -1,0 +1,235 @@
+//! `pervade fleet`: manages groups of similar devices that are registered once and share one subscription.
+use super::{
+    NameArgs,
+    add::{self, AddArgs},
+    names, print_field, show,
+};
+use crate::{
+    account::{Account, AccountArgs},
+    remote::Remote,
+};
+use alloy_primitives::B256;
+use clap::{Args, Subcommand};
+use pervade_chainspec::params::{ENROLL_INSTANCES_MAX, THINGS_ADDRESS};
+use pervade_contracts::{IThings, fleet};
+use pervade_gateway::service::WaitingDevice;
+use pervade_node::NodeError;
+use pervade_rpc_types::{GatewayStatus, RegisteredThing};
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// The subcommands of `pervade fleet`. `pervade thing watch`, `grant` and `remove` also accept fleets.
+#[derive(Debug, Subcommand)]
+pub enum FleetCommand {
+    /// Register a fleet, or update it by repeating all flags. The ID and the topic contain placeholders:
+    /// 'urn:example:{{EUI}}' --mqtt 'mqtt://broker/up/{{EUI}}'
+    Add(Box<FleetArgs>),
+    /// Set the enrollment quota: the number of new devices that gateways may enroll on their first message
+    Admit(AdmitArgs),
+    /// Enroll devices in a fleet, or update their placeholder values
+    Enroll(EnrollArgs),
+    /// Show a fleet, its devices, and the devices that are waiting to be enrolled
+    Show(NameArgs),
+}
+
+/// Arguments of `pervade fleet add`.
+#[derive(Debug, Args)]
+pub struct FleetArgs {
+    /// The arguments shared with `pervade thing add`.
+    #[command(flatten)]
+    pub thing: AddArgs,
+    /// Number of new devices that gateways may enroll on their first message. Others wait for `pervade fleet enroll`
+    /// [default: unchanged, initially 0]
+    #[arg(long, value_name = "COUNT")]
+    pub admit: Option<u32>,
+    /// Only enroll devices whose IDs start with this prefix
+    #[arg(long, value_name = "PREFIX", requires = "admit")]
+    pub admit_prefix: Option<String>,
+}
+
+/// Arguments of `pervade fleet admit`.
+#[derive(Debug, Args)]
+pub struct AdmitArgs {
+    /// URI of the fleet, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "FLEET")]
+    pub fleet: String,
+    /// Number of new devices to allow. With 0, all of them wait for `pervade fleet enroll`
+    #[arg(value_name = "COUNT")]
+    pub count: u32,
+    /// Only enroll devices whose IDs start with this prefix
+    #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
+    pub prefix: String,
+    /// The fleet's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade fleet enroll`.
+#[derive(Debug, Args)]
+pub struct EnrollArgs {
+    /// URI of the fleet, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "FLEET")]
+    pub fleet: String,
+    /// Placeholder values of each device, as NAME=VALUE,NAME=VALUE, or just the value if the fleet has one placeholder
+    #[arg(value_name = "DEVICE", required_unless_present = "waiting")]
+    pub devices: Vec<String>,
+    /// Enroll all waiting devices that the node's gateway has seen, as listed by `pervade fleet show`
+    #[arg(long)]
+    pub waiting: bool,
+    /// The fleet's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Runs `pervade fleet`.
+///
+/// # Errors
+/// Returns an error if an argument or file is invalid, or if the chain rejects a transaction.
+pub fn run(command: FleetCommand) -> Result<(), NodeError> {
+    crate::commands::block_on(async {
+        match command {
+            FleetCommand::Add(args) => add(&args).await,
+            FleetCommand::Admit(args) => {
+                let account = Account::open(&args.account).await?;
+                let known = find(&account, &args.fleet).await?;
+                check_prefix(&known.id, &args.prefix)?;
+                let call =
+                    IThings::setEnrollmentQuotaCall { fleet: known.thing, quota: args.count, prefix: args.prefix };
+                account.send(THINGS_ADDRESS, &call).await?;
+                show_quota(&account.node, known.thing).await
+            }
+            FleetCommand::Enroll(args) => enroll(&args).await,
+            FleetCommand::Show(args) => show(&args).await,
+        }
+    })?
+}
+
+async fn add(args: &FleetArgs) -> Result<(), NodeError> {
+    check_placeholders(&args.thing)?;
+    check_prefix(&args.thing.id, args.admit_prefix.as_deref().unwrap_or_default())?;
+    let (account, fleet) = add::describe_and_register(&args.thing).await?;
+    if let Some(quota) = args.admit {
+        let prefix = args.admit_prefix.clone().unwrap_or_default();
+        account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet, quota, prefix }).await?;
+    }
+    show_quota(&account.node, fleet).await?;
+    add::connect(&account, fleet, &args.thing).await?;
+    println!("\nList its devices: pervade fleet show '{}'", args.thing.id);
+    Ok(())
+}
+
+async fn find(account: &Account, id: &str) -> Result<RegisteredThing, NodeError> {
+    let name = names::find(&account.node, id, Some(account.address())).await?;
+    let known = names::get(&account.node, name).await?.filter(|known| names::is_fleet(&known.id));
+    known.ok_or_else(|| account.node.error(format!("no fleet is registered as {id}")))
+}
+
+/// Returns the constant prefix of all IDs in a fleet.
+fn stem(id: &str) -> &str {
+    fleet::split_placeholder(id).map_or(id, |(before, ..)| before)
+}
+
+fn check_prefix(id: &str, prefix: &str) -> Result<(), NodeError> {
+    if prefix.starts_with(stem(id)) || stem(id).starts_with(prefix) {
+        return Ok(());
+    }
+    Err(NodeError::Setting {
+        setting: "prefix",
+        reason: format!("must be the start of a full ID, such as {}{prefix}", stem(id)),
+    })
+}
+
+fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
+    let invalid = |setting, reason: String| Err(NodeError::Setting { setting, reason });
+    let id_variables = fleet::variables(&args.id, "");
+    if id_variables.is_empty() {
+        let reason = "needs a placeholder that identifies each device, such as 'urn:example:sensor:{{EUI}}'".into();
+        return Err(NodeError::Argument { name: "ID", reason });
+    }
+    if args.amqp.is_some() {
+        return invalid("amqp", "is only supported for single things: fleets use MQTT".into());
+    }
+    let is_ambiguous = |level: &str| level.contains('#') || level.matches("{{").count() > 1;
+    if args.mqtt.as_ref().is_some_and(|url| url.split('/').any(is_ambiguous)) {
+        return invalid("mqtt", "may have + or one placeholder in each level of the topic, and no #".into());
+    }
+    match args.mqtt.as_ref().and_then(|url| id_variables.iter().find(|name| !fleet::variables("", url).contains(name)))
+    {
+        Some(name) => invalid("mqtt", format!("must have {{{{{name}}}}} in the topic, like the ID")),
+        None => Ok(()),
+    }
+}
+
+async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
+    let account = Account::open(&args.account).await?;
+    let known = find(&account, &args.fleet).await?;
+    let name = known.thing;
+    let variables = fleet::variables(&known.id, &known.description);
+    let mut devices: Vec<_> = args.devices.iter().map(|text| parse(text, &variables)).collect();
+    if args.waiting {
+        devices.extend(waiting(&account.node, name).await?.into_iter().map(|device| device.values));
+    }
+    let mut checked = Vec::new();
+    for device in devices {
+        let invalid = |reason| NodeError::Argument { name: "DEVICE", reason: format!("{device:?}: {reason}") };
+        if !device.keys().eq(&variables) || device.values().any(|value| value.starts_with(stem(&known.id))) {
+            return Err(invalid(format!("expected {}=VALUE", variables.join("=VALUE,"))));
+        }
+        let id = fleet::instance_id(&known.id, &Vec::from_iter(&device)).map_err(invalid)?;
+        checked.push((id, device.into_values().collect::<Vec<_>>()));
+    }
+    if checked.is_empty() {
+        println!("no devices are waiting");
+    }
+    for chunk in checked.chunks(ENROLL_INSTANCES_MAX) {
+        let instances = chunk.iter().map(|(_, values)| values.clone()).collect();
+        let things = account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: name, instances }).await?;
+        things.iter().zip(chunk).for_each(|(thing, (id, _))| print_field("thing", &format!("{thing}  {id}")));
+    }
+    Ok(())
+}
+
+fn parse(device: &str, variables: &[&str]) -> BTreeMap<String, String> {
+    if let [name] = variables {
+        let value = device.strip_prefix(&format!("{name}=")).unwrap_or(device);
+        return BTreeMap::from([((*name).to_owned(), value.to_owned())]);
+    }
+    let pairs = device.split(',').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+async fn show(args: &NameArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.rpc);
+    let name = show::show(args).await?;
+    show_quota(&node, name).await?;
+    for device in names::registered(&node, "").await?.iter().filter(|thing| thing.fleet == Some(name)) {
+        print_field("device", &format!("{}  {}", device.thing, device.id));
+    }
+    for device in waiting(&node, name).await? {
+        let values: Vec<_> = device.values.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        print_field("waiting", &format!("{}  {}, messages dropped: {}", values.join(","), device.id, device.messages));
+    }
+    Ok(())
+}
+
+async fn show_quota(node: &Remote, fleet: B256) -> Result<(), NodeError> {
+    let rule = node.view(None, THINGS_ADDRESS, &IThings::enrollmentQuotaOfCall { fleet }).await?;
+    let text = match (rule.quota, rule.prefix.as_str()) {
+        (0, _) => "new devices wait for `pervade fleet enroll`".to_owned(),
+        (quota, "") => format!("gateways may enroll {quota} more devices"),
+        (quota, prefix) => format!("gateways may enroll {quota} more devices whose IDs start with {prefix}"),
+    };
+    print_field("quota", &text);
+    Ok(())
+}
+
+/// Returns the unenrolled devices that the node's embedded gateway has received messages from.
+async fn waiting(node: &Remote, fleet: B256) -> Result<Vec<WaitingDevice>, NodeError> {
+    let Some(status) = node.call::<Option<GatewayStatus>>("pervade_gatewayStatus", json!([])).await? else {
+        eprintln!("this node has no embedded gateway: see /status on the fleet's gateway for the waiting devices");
+        return Ok(Vec::new());
+    };
+    let mut devices: Vec<_> = status.waiting.into_values().filter(|device| device.fleet == fleet).collect();
+    devices.sort_by(|a, b| a.id.cmp(&b.id));
+    Ok(devices)
+}

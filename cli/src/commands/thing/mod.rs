@@ -1,0 +1,157 @@
+//! `pervade thing`: manages things as their owner, and shows their data.
+mod add;
+mod definitions;
+pub(super) mod description;
+pub mod fleet;
+mod names;
+mod rejections;
+mod show;
+mod watch;
+
+pub use add::AddArgs;
+pub(super) use add::register_station;
+pub(super) use definitions::{define, define_text};
+pub use show::ListArgs;
+
+use super::print_field;
+use crate::{
+    account::{Account, AccountArgs},
+    remote::Remote,
+};
+use alloy_primitives::Address;
+use clap::{Args, Subcommand, ValueEnum};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+
+/// The subcommands of `pervade thing`.
+#[derive(Debug, Subcommand)]
+pub enum ThingCommand {
+    /// Register or update a thing that publishes to a broker, including its description, mapping, gateways and grants
+    Add(Box<AddArgs>),
+    /// List the registered things
+    List(ListArgs),
+    /// Show a thing with its gateways, grants and minimum trust level
+    Show(NameArgs),
+    /// Stream the observations of a thing or fleet, and the reasons for rejected messages
+    Watch(NameArgs),
+    /// Grant or revoke a contract's access to a thing or a whole fleet
+    Grant(GrantArgs),
+    /// Retire a thing, or a fleet with all its devices. The ID stays reserved for the last owner
+    Remove(RemoveArgs),
+}
+
+/// A thing and the node to query.
+#[derive(Debug, Args)]
+pub struct NameArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
+    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    pub rpc: String,
+}
+
+/// Arguments of `pervade thing grant`.
+#[derive(Debug, Args)]
+pub struct GrantArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Address of the contract
+    #[arg(value_name = "CONTRACT")]
+    pub consumer: Address,
+    /// Operations to allow; `none` revokes the grant
+    #[arg(long, value_name = "OPERATIONS", value_delimiter = ',', default_value = "read,watch")]
+    pub operations: Vec<Operation>,
+    /// Expiry of the grant in Unix seconds [default: never]
+    #[arg(long, value_name = "TIME", default_value_t = u64::MAX, hide_default_value = true)]
+    pub until: u64,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade thing remove`.
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// An operation that a grant allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Operation {
+    /// No access
+    None,
+    /// Read properties
+    Read,
+    /// Write properties
+    Write,
+    /// Invoke actions
+    Invoke,
+    /// Create triggers on the thing's observations
+    Watch,
+}
+
+impl Operation {
+    /// Returns the operation's bit in a grant.
+    fn bit(self) -> u8 {
+        match self {
+            Self::None => 0,
+            Self::Read => 1,
+            Self::Write => 1 << 1,
+            Self::Invoke => 1 << 2,
+            Self::Watch => 1 << 3,
+        }
+    }
+}
+
+/// Runs `pervade thing`.
+///
+/// # Errors
+/// Returns an error if an argument or file is invalid, or if the chain rejects a transaction.
+pub fn run(command: ThingCommand) -> Result<(), NodeError> {
+    super::block_on(async {
+        match command {
+            ThingCommand::Add(args) => add::run(&args).await,
+            ThingCommand::List(args) => show::list(&args).await,
+            ThingCommand::Show(args) => show::show(&args).await.map(drop),
+            ThingCommand::Watch(args) => watch::run(&args).await,
+            ThingCommand::Grant(args) => {
+                let account = Account::open(&args.account).await?;
+                let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+                let bits = args.operations.iter().fold(0, |bits, operation| bits | operation.bit());
+                grant(&account, thing, args.consumer, bits, args.until).await
+            }
+            ThingCommand::Remove(args) => {
+                let account = Account::open(&args.account).await?;
+                let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+                account.send(THINGS_ADDRESS, &IThings::retireCall { thing }).await?;
+                print_field("retired", &format!("{thing}  {}", args.thing));
+                Ok(())
+            }
+        }
+    })?
+}
+
+async fn grant(
+    account: &Account,
+    thing: alloy_primitives::B256,
+    consumer: Address,
+    operations: u8,
+    expiry: u64,
+) -> Result<(), NodeError> {
+    account.send(THINGS_ADDRESS, &IThings::grantCall { thing, consumer, operations, expiry }).await?;
+    print_field(if operations == 0 { "revoked" } else { "granted" }, &consumer.to_string());
+    Ok(())
+}
+
+/// Returns a client for the node in `args`.
+fn node(args: &NameArgs) -> Remote {
+    Remote::new(&args.rpc)
+}

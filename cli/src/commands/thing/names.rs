@@ -1,0 +1,99 @@
+//! Resolves a thing's URI to its on-chain ID, and queries the registry.
+use crate::remote::Remote;
+use alloy_primitives::{Address, B256, Bytes, U64, keccak256};
+use alloy_sol_types::{SolEvent, SolValue};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_node::NodeError;
+use pervade_rpc_types::{RegisteredThing, ThingPage, ThingSummary};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// The number of blocks per log query.
+const LOG_BLOCKS_MAX: u64 = 100_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Log {
+    pub(super) topics: Vec<B256>,
+    pub(super) data: Bytes,
+    pub(super) transaction_hash: B256,
+}
+
+/// Returns whether a URI has a placeholder and therefore identifies a fleet.
+pub(super) fn is_fleet(id: &str) -> bool {
+    pervade_contracts::fleet::split_placeholder(id).is_some()
+}
+
+/// Returns the on-chain ID of a keyless thing that `owner` registers.
+pub(super) fn keyless_id(owner: Address, id: &str) -> B256 {
+    keccak256((owner, id.to_owned()).abi_encode_params())
+}
+
+/// Returns a registered thing, or `None` if it does not exist.
+pub(super) async fn get(node: &Remote, thing: B256) -> Result<Option<RegisteredThing>, NodeError> {
+    node.call("pervade_getThing", json!([thing])).await
+}
+
+/// Resolves a URI or an on-chain ID to a registered thing. A thing of the account `own` takes priority.
+pub(super) async fn find(node: &Remote, name: &str, own: Option<Address>) -> Result<B256, NodeError> {
+    if let Some(thing) = name.strip_prefix("0x").filter(|digits| digits.len() == 64).and_then(|_| name.parse().ok()) {
+        return Ok(thing);
+    }
+    for thing in own.map(|own| keyless_id(own, name)).into_iter().chain([keccak256(name)]) {
+        if get(node, thing).await?.is_some() {
+            return Ok(thing);
+        }
+    }
+    let mut found = registered(node, name).await?;
+    found.retain(|thing| thing.id == name);
+    let invalid = |reason| Err(NodeError::Argument { name: "THING", reason });
+    match found.as_slice() {
+        [] => invalid(format!("no thing {name} is registered: run `pervade thing list` to see all things")),
+        [thing] => Ok(thing.thing),
+        many => {
+            let all: Vec<_> = many.iter().map(|thing| format!("{} of {}", thing.thing, thing.owner)).collect();
+            invalid(format!("several things have the URI {name}; specify one by its on-chain ID: {}", all.join(", ")))
+        }
+    }
+}
+
+/// Returns all registered things whose URI contains `text`, sorted by URI.
+pub(super) async fn registered(node: &Remote, text: &str) -> Result<Vec<ThingSummary>, NodeError> {
+    let (mut things, mut cursor) = (Vec::<ThingSummary>::new(), None);
+    loop {
+        let page: ThingPage = node.call("pervade_getThings", json!([{ "text": text, "cursor": cursor }])).await?;
+        things.extend(page.things);
+        if page.next.is_none() {
+            things.sort_by(|a, b| a.id.cmp(&b.id));
+            return Ok(things);
+        }
+        cursor = page.next;
+    }
+}
+
+/// Reconstructs a thing's grants from the node's logs, as the operation bits and expiry of each account.
+pub(super) async fn grants(node: &Remote, thing: B256) -> Result<BTreeMap<Address, (u8, u64)>, NodeError> {
+    let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
+    let mut grants = BTreeMap::new();
+    for from in (node.oldest_log_block().await?..=head).step_by(usize::try_from(LOG_BLOCKS_MAX).unwrap_or(usize::MAX)) {
+        let to = from.saturating_add(LOG_BLOCKS_MAX - 1).min(head);
+        let filter = json!({
+            "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
+            "topics": [[IThings::Granted::SIGNATURE_HASH, IThings::ThingRegistered::SIGNATURE_HASH], thing],
+        });
+        let logs: Vec<Log> = node.call("eth_getLogs", json!([filter])).await?;
+        for log in logs {
+            let (Some(kind), Some(consumer)) = (log.topics.first(), log.topics.get(2)) else { continue };
+            // A new generation starts without grants.
+            if *kind == IThings::ThingRegistered::SIGNATURE_HASH {
+                grants.clear();
+            } else if let Ok(grant) = IThings::Granted::abi_decode_data(&log.data) {
+                grants.insert(Address::from_word(*consumer), grant);
+            }
+        }
+    }
+    grants.retain(|_, (operations, _)| *operations != 0);
+    Ok(grants)
+}

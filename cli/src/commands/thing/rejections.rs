@@ -1,0 +1,107 @@
+//! Explains why a thing's messages or values were rejected. The logs give little detail, so the messages are decoded
+//! again locally.
+use super::{definitions, names::Log};
+use crate::remote::Remote;
+use alloy_primitives::{B256, Bytes, U64};
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{ISemantics, IThings};
+use pervade_gateway::service::rejection_reason;
+use pervade_node::NodeError;
+use pervade_semantics::{Mapping, WorkCounter};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::{BTreeMap, btree_map::Entry};
+
+/// The maximum number of payload characters to show.
+const PAYLOAD_CHARS_MAX: usize = 80;
+
+/// Returns one line for each rejection of the thing's messages in a block range. If `has_values` is set, only messages
+/// with a rejection log are decoded again.
+pub(super) async fn between(
+    node: &Remote,
+    thing: B256,
+    (from, to): (u64, u64),
+    has_values: bool,
+) -> Result<Vec<String>, NodeError> {
+    let mut kinds = vec![ISemantics::ValueRejected::SIGNATURE_HASH, IThings::MessageRejected::SIGNATURE_HASH];
+    if !has_values {
+        kinds.extend([IThings::GatewayAttested::SIGNATURE_HASH, IThings::Published::SIGNATURE_HASH]);
+    }
+    let filter = json!({
+        "address": [SEMANTICS_ADDRESS, THINGS_ADDRESS], "fromBlock": U64::from(from), "toBlock": U64::from(to),
+        "topics": [kinds, thing],
+    });
+    let logs: Vec<Log> = node.call("eth_getLogs", json!([filter])).await?;
+    let (mut lines, mut mappings) = (Vec::new(), BTreeMap::new());
+    for logs in logs.chunk_by(|log, next| log.transaction_hash == next.transaction_hash) {
+        let before = lines.len();
+        let Some(first) = logs.first() else { continue };
+        for message in messages(node, first.transaction_hash).await?.iter().filter(|message| message.thing == thing) {
+            if let Entry::Vacant(entry) = mappings.entry(message.mappingId) {
+                entry.insert(definitions::fetch(node, message.mappingId).await.ok());
+            }
+            if let Some(Some(mapping)) = mappings.get(&message.mappingId) {
+                lines.extend(reasons(mapping, message));
+            }
+        }
+        if lines.len() == before {
+            lines.extend(logs.iter().filter_map(describe_log));
+        }
+    }
+    lines.dedup();
+    Ok(lines)
+}
+
+/// Describes a rejection from its log alone.
+fn describe_log(log: &Log) -> Option<String> {
+    if let Ok(skipped) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) {
+        return Some(format!("message rejected: {}", rejection_reason(skipped.code)));
+    }
+    if let Ok(IThings::GatewayAttested { gateway, trustLevel: trust_level, .. }) =
+        IThings::GatewayAttested::decode_raw_log(&log.topics, &log.data)
+    {
+        let line = format!(
+            "attested by gateway {gateway}: the message is accepted once more than two thirds of the gateways \
+                 attest it"
+        );
+        return (trust_level == IThings::TrustLevel::None).then_some(line);
+    }
+    let rejected = ISemantics::ValueRejected::decode_raw_log(&log.topics, &log.data).ok()?;
+    let reason = pervade_contracts::explain_revert(&rejected.reason).unwrap_or_else(|| rejected.reason.to_string());
+    Some(format!("value rejected in transaction {}: {reason}", log.transaction_hash))
+}
+
+/// Returns the messages that a transaction publishes.
+async fn messages(node: &Remote, hash: B256) -> Result<Vec<IThings::Message>, NodeError> {
+    #[derive(Deserialize)]
+    struct Transaction {
+        input: Bytes,
+    }
+    let Transaction { input } = node.call("eth_getTransactionByHash", json!([hash])).await?;
+    let batch = IThings::publishBatchCall::abi_decode(&input).map(|call| call.messages);
+    Ok(batch.or_else(|_| IThings::publishCall::abi_decode(&input).map(|call| vec![call.message])).unwrap_or_default())
+}
+
+fn reasons(mapping: &Mapping, message: &IThings::Message) -> Vec<String> {
+    let decoded = match mapping.read(message.thing, &message.payload, message.observedAtMs, &mut WorkCounter::default())
+    {
+        Ok(decoded) => decoded,
+        Err(error) => return vec![format!("message rejected: {error}")],
+    };
+    if decoded.observations.is_empty() && decoded.rejected.is_empty() {
+        let text = std::str::from_utf8(&message.payload).ok().filter(|text| !text.contains(char::is_control));
+        let text = text.map_or_else(|| message.payload.to_string(), str::to_owned);
+        let text: String = text.chars().take(PAYLOAD_CHARS_MAX).collect();
+        return vec![format!("no value: the mapping decodes nothing from {text}; see `pervade mapping run --explain`")];
+    }
+    let ahead_ms =
+        decoded.observations.iter().map(|observation| observation.time_ms.saturating_sub(message.observedAtMs)).max();
+    let ahead = ahead_ms.filter(|ms| *ms > OBSERVED_AHEAD_MS_MAX).map(|ms| {
+        format!(
+            "value rejected: its time is {} s in the future; check the device's clock and the mapping's `zone`",
+            ms / 1_000
+        )
+    });
+    decoded.rejected.iter().map(|rejection| format!("value rejected: {}", rejection.reason)).chain(ahead).collect()
+}

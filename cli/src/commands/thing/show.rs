@@ -1,0 +1,76 @@
+//! `pervade thing list` and `pervade thing show`.
+use super::{NameArgs, Operation, names, node, print_field, watch};
+use crate::remote::Remote;
+use alloy_primitives::{Address, B256};
+use clap::Args;
+use pervade_gateway::Thing as Description;
+use pervade_node::NodeError;
+
+/// Arguments of `pervade thing list`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Only list the things of this owner
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
+    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    pub rpc: String,
+}
+
+pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
+    let things = names::registered(&Remote::new(&args.rpc), "").await?;
+    for thing in things.iter().filter(|thing| args.owner.is_none_or(|owner| thing.owner == owner)) {
+        println!("{}  {}  {}", thing.thing, thing.owner, thing.id);
+    }
+    Ok(())
+}
+
+pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
+    let node = node(args);
+    let name = names::find(&node, &args.thing, None).await?;
+    let unknown = || node.error(format!("no thing is registered as {name}"));
+    let thing = names::get(&node, name).await?.ok_or_else(unknown)?;
+    print_field("id", &thing.id);
+    print_field("thing", &thing.thing.to_string());
+    if let Some(fleet) = thing.fleet {
+        print_field("fleet", &fleet.to_string());
+    }
+    if thing.offline {
+        print_field("offline", "its latest values are stale");
+    }
+    print_field("owner", &format!("{}, generation {}", thing.owner, thing.generation.to::<u64>()));
+    print_field("key", thing.key_type.as_str());
+    print_field("min trust", describe_trust_level(thing.trust_level.as_str()));
+    for gateway in &thing.gateways {
+        print_field("gateway", &gateway.to_string());
+    }
+    if let Ok(description) = Description::parse(thing.description.as_bytes()) {
+        for (operation, affordance) in description.subscribable() {
+            let mapping = description.mapping(operation, &affordance);
+            let mapping = mapping.map_or("raw bytes".to_owned(), |mapping| format!("mapping {mapping}"));
+            print_field("subscribed", &format!("{affordance}, {mapping}"));
+        }
+    }
+    for (consumer, (operations, _)) in names::grants(&node, name).await? {
+        let all = [Operation::Read, Operation::Write, Operation::Invoke, Operation::Watch];
+        let allowed: Vec<_> = all
+            .iter()
+            .filter(|operation| operations & operation.bit() != 0)
+            .map(|operation| format!("{operation:?}"))
+            .collect();
+        print_field("granted", &format!("{consumer} {}", allowed.join(", ").to_lowercase()));
+    }
+    let gateway_problems = watch::gateway_problems(&node, thing.fleet.unwrap_or(name)).await?;
+    gateway_problems.new_since(&Default::default()).iter().for_each(|line| print_field("problem", line));
+    Ok(name)
+}
+
+/// Explains what a minimum trust level means for a thing's messages.
+fn describe_trust_level(trust_level: &str) -> &'static str {
+    match trust_level {
+        "gateway" => "gateway: one gateway's attestation is enough",
+        "quorum" => "quorum: more than two thirds of the gateways must attest",
+        "device" => "device: only data that the device signs is accepted",
+        _ => "none: messages must be signed, and requests follow their own aggregation",
+    }
+}

@@ -1,0 +1,236 @@
+//! `pervade thing watch`: streams a thing's observations from new blocks.
+use super::{NameArgs, names, node, rejections};
+use crate::remote::Remote;
+use alloy_primitives::{B256, U64};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_gateway::{MAPPING_TERM, Thing};
+use pervade_node::NodeError;
+use pervade_rpc_types::{GatewayStatus, KeyType, ObservationEntry, ObservationPage};
+use serde_json::json;
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    time::Duration,
+};
+
+/// The polling interval.
+const PERIOD: Duration = Duration::from_millis(250);
+const DAY_SECONDS: u64 = 86_400;
+
+/// The problems that the node's embedded gateway reports for a thing.
+#[derive(Default, PartialEq)]
+pub(super) struct GatewayProblems {
+    /// The number of rejected messages, by reason.
+    rejections: BTreeMap<String, u64>,
+    /// The subscription errors, by property or event name.
+    subscription_errors: BTreeMap<String, String>,
+    /// The URIs of a fleet's devices that are not enrolled.
+    waiting: BTreeSet<String>,
+}
+
+/// Prints each observation with its time and trust level until interrupted.
+pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
+    let node = node(args);
+    let thing = names::find(&node, &args.thing, None).await?;
+    let mut next: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to::<u64>().saturating_add(1);
+    let registered = names::get(&node, thing).await?;
+    let is_fleet = registered.as_ref().is_some_and(|registered| names::is_fleet(&registered.id));
+    let source = registered.as_ref().and_then(|registered| registered.fleet).unwrap_or(thing);
+    let mut instances = BTreeMap::new();
+    let mut known =
+        GatewayProblems { rejections: gateway_problems(&node, source).await?.rejections, ..GatewayProblems::default() };
+    println!("watching {thing} for new messages:");
+    if let Some(registered) = registered
+        && registered.key_type == KeyType::None
+        && let Some(advice) = advice(&registered.description)
+    {
+        println!("{advice}");
+    }
+    loop {
+        let now = gateway_problems(&node, source).await?;
+        now.new_since(&known).iter().for_each(|line| println!("{line}"));
+        now.waiting.difference(&known.waiting).for_each(|id| println!("{id} is waiting for `pervade fleet enroll`"));
+        known = now;
+        tokio::time::sleep(PERIOD).await;
+        let head: u64 = node.call::<U64>("eth_blockNumber", json!([])).await?.to();
+        if head < next {
+            continue;
+        }
+        let things = match is_fleet {
+            true => active_instances(&node, thing, (next, head), &mut instances).await?,
+            false => vec![(thing, String::new())],
+        };
+        for (thing, label) in things {
+            lines(&node, thing, (next, head)).await?.iter().for_each(|line| println!("{label}{line}"));
+        }
+        next = head.saturating_add(1);
+    }
+}
+
+/// Returns the output lines for a thing's observations, rejections and presence changes in a block range.
+async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec<String>, NodeError> {
+    let (mut lines, mut cursor) = (Vec::new(), None);
+    loop {
+        let filter =
+            json!({ "source": thing, "fromBlock": U64::from(from), "toBlock": U64::from(to), "cursor": cursor });
+        let page: ObservationPage = node.call("pervade_getObservations", json!([filter])).await?;
+        lines.extend(page.observations.iter().map(line));
+        cursor = page.next;
+        if cursor.is_none() {
+            let has_values = !lines.is_empty();
+            lines.extend(rejections::between(node, thing, (from, to), has_values).await?);
+            let topics = [IThings::PresenceChanged::SIGNATURE_HASH, thing];
+            let filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "fromBlock": U64::from(from), "toBlock": U64::from(to) });
+            for log in node.call::<Vec<names::Log>>("eth_getLogs", json!([filter])).await? {
+                let is_offline = IThings::PresenceChanged::abi_decode_data(&log.data).is_ok_and(|(offline,)| offline);
+                lines.push(if is_offline { "offline: its values are stale" } else { "online again" }.to_owned());
+            }
+            return Ok(lines);
+        }
+    }
+}
+
+/// Returns the fleet's instances that have messages in a block range, each with its output prefix.
+async fn active_instances(
+    node: &Remote,
+    fleet: B256,
+    (from, to): (u64, u64),
+    labels: &mut BTreeMap<B256, Option<String>>,
+) -> Result<Vec<(B256, String)>, NodeError> {
+    let kinds = [
+        IThings::GatewayAttested::SIGNATURE_HASH,
+        IThings::Published::SIGNATURE_HASH,
+        IThings::MessageRejected::SIGNATURE_HASH,
+    ];
+    let mut things = BTreeSet::new();
+    // Query one block at a time, because the logs of several blocks may exceed the node's response limit.
+    for block in (from..=to).map(U64::from) {
+        let filter = json!({ "address": THINGS_ADDRESS, "topics": [kinds], "fromBlock": block, "toBlock": block });
+        let logs: Vec<names::Log> = node.call("eth_getLogs", json!([filter])).await?;
+        things.extend(logs.iter().filter_map(|log| log.topics.get(1).copied()));
+    }
+    for thing in &things {
+        if let Entry::Vacant(entry) = labels.entry(*thing)
+            && let Some(found) = names::get(node, *thing).await?
+        {
+            entry.insert((found.fleet == Some(fleet)).then(|| format!("{}  ", found.id)));
+        }
+    }
+    Ok(things.into_iter().filter_map(|thing| Some((thing, labels.get(&thing)?.clone()?))).collect())
+}
+
+/// Explains why a keyless thing cannot produce observations, if that is the case.
+fn advice(description: &str) -> Option<&'static str> {
+    let is_subscribable = Thing::parse(description.as_bytes()).is_ok_and(|thing| !thing.subscribable().is_empty());
+    if !is_subscribable {
+        return Some(
+            "the thing has no subscribable property or event, so there will be no values: add a form with \
+             \"op\": \"observeproperty\"",
+        );
+    }
+    let advice = "the thing has no mapping, so there will be no values: run `pervade thing add` again with --mapping";
+    (!description.contains(MAPPING_TERM)).then_some(advice)
+}
+
+pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<GatewayProblems, NodeError> {
+    let status: Option<GatewayStatus> = node.call("pervade_gatewayStatus", json!([])).await?;
+    Ok(GatewayProblems::from_status(&status.unwrap_or_default(), thing))
+}
+
+impl GatewayProblems {
+    /// Extracts one thing's problems from the gateway status.
+    fn from_status(status: &GatewayStatus, thing: B256) -> Self {
+        let waiting = status.waiting.values().filter(|device| device.fleet == thing);
+        let rejections = status.rejections.iter().filter(|rejection| rejection.thing == thing);
+        let errors = status.subscription_errors.iter().filter(|error| error.thing == thing);
+        Self {
+            waiting: waiting.map(|device| device.id.clone()).collect(),
+            rejections: rejections.map(|rejection| (rejection.reason.clone(), rejection.messages)).collect(),
+            subscription_errors: errors.map(|error| (error.affordance.clone(), error.reason.clone())).collect(),
+        }
+    }
+
+    /// Returns a line for each problem that is new or has changed since `before`.
+    pub(super) fn new_since(&self, before: &Self) -> Vec<String> {
+        let rejections =
+            self.rejections.iter().filter(|(reason, messages)| before.rejections.get(*reason) != Some(*messages));
+        let subscription_errors = self
+            .subscription_errors
+            .iter()
+            .filter(|(name, reason)| before.subscription_errors.get(*name) != Some(*reason));
+        let subscription_errors =
+            subscription_errors.map(|(name, reason)| format!("the gateway cannot subscribe to {name}: {reason}"));
+        subscription_errors
+            .chain(rejections.map(|(reason, messages)| format!("message rejected ({messages} so far): {reason}")))
+            .collect()
+    }
+}
+
+/// Formats an observation with its time, property, value and trust level.
+fn line(entry: &ObservationEntry) -> String {
+    let observation = &entry.observation;
+    let second = (observation.time_ms.to::<u64>() / 1_000) % DAY_SECONDS;
+    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
+    let property = observation.iri.clone().unwrap_or_else(|| observation.property.to_string());
+    let trust_level = match (entry.trust_level, entry.gateway) {
+        (Some(_), Some(gateway)) => format!("  (gateway {gateway:#x})"),
+        (Some(trust_level), None) => format!("  ({trust_level})"),
+        _ => String::new(),
+    };
+    format!(
+        "{hour:02}:{minute:02}:{second:02} UTC  {property}  {} {}{trust_level}",
+        observation.value, observation.unit
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_only_new_problems() {
+        let thing = B256::repeat_byte(1);
+        let status = |messages: u64| {
+            let rejection = json!({"thing": thing, "reason": "unsigned", "messages": messages});
+            let other = json!({"thing": B256::ZERO, "reason": "another", "messages": 1});
+            let subscription_errors = json!({"thing": thing, "affordance": "power", "reason": "on no allow list"});
+            let status = json!({"rejections": [rejection, other], "subscriptionErrors": [subscription_errors]});
+            GatewayProblems::from_status(&serde_json::from_value(status).unwrap(), thing)
+        };
+        let first = status(1).new_since(&GatewayProblems::default());
+        assert_eq!(
+            first,
+            ["the gateway cannot subscribe to power: on no allow list", "message rejected (1 so far): unsigned"]
+        );
+        assert_eq!(status(1).new_since(&status(1)), [""; 0]);
+        assert_eq!(status(2).new_since(&status(1)), ["message rejected (2 so far): unsigned"]);
+    }
+
+    #[test]
+    fn explains_missing_form_or_mapping() {
+        let advice = |op: &str, more: &str| {
+            let form = format!(r#"{{"href": "mqtt://b.example/t"{op}}}"#);
+            advice(&format!(r#"{{"properties": {{"t": {{"forms": [{form}]{more}}}}}}}"#))
+        };
+        let observed = r#", "op": "observeproperty""#;
+        assert!(advice("", "").unwrap().contains("observeproperty"));
+        assert!(advice(observed, "").unwrap().contains("--mapping"));
+        assert_eq!(advice(observed, r#", "pervade:mapping": "0x01""#), None);
+    }
+
+    #[test]
+    fn line_shows_time_value_unit_and_gateway() {
+        let observation = pervade_rpc_types::ObservedValue {
+            iri: Some("urn:t".into()),
+            value: serde_json::value::to_raw_value(&21.5).unwrap(),
+            unit: "Cel".into(),
+            time_ms: U64::from(1_700_000_000_123u64),
+            ..Default::default()
+        };
+        let gateway = alloy_primitives::Address::with_last_byte(1);
+        let trust_level = Some(pervade_rpc_types::TrustLevel::Gateway);
+        let entry = ObservationEntry { trust_level, gateway: Some(gateway), observation, ..Default::default() };
+        assert_eq!(line(&entry), format!("22:13:20 UTC  urn:t  21.5 Cel  (gateway {gateway:#x})"));
+    }
+}

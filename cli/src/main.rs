@@ -1,0 +1,45 @@
+//! The `pervade` binary.
+use clap::Parser;
+use pervade_cli::{
+    cli::Cli,
+    commands,
+    exit::{self, EXIT_CODE_BROKEN_PIPE, EXIT_CODE_PANIC},
+};
+use std::panic;
+
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// The jemalloc options: return buffers of 1 MiB or more to the operating system at once, and other unused memory after a second.
+///
+/// jemalloc reads this symbol as a `const char *` before its first allocation. `_RJEM_MALLOC_CONF` in the environment overrides it.
+#[allow(unsafe_code, reason = "jemalloc defines this symbol as weak so that the program can replace it")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+#[used]
+pub static MALLOC_CONF: &[u8; 47] = b"dirty_decay_ms:1000,oversize_threshold:1048576\0";
+
+fn main() {
+    exit::exit_on_broken_pipe();
+    // A panic that unwound out of `main` would run the static destructors that `exit` avoids.
+    exit::exit(panic::catch_unwind(run).unwrap_or(EXIT_CODE_PANIC))
+}
+
+/// Runs the command and returns the exit code.
+fn run() -> u8 {
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => {
+            // This also prints `--help` and `--version`. Like clap, ignore a closed pipe.
+            let _ = error.print();
+            return u8::try_from(error.exit_code()).unwrap_or(2);
+        }
+    };
+    match commands::run(cli) {
+        Ok(()) => 0,
+        Err(error) if error.is_closed_pipe() => EXIT_CODE_BROKEN_PIPE,
+        Err(error) => {
+            eprintln!("pervade: {error}");
+            error.exit_code()
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Calls a node's JSON-RPC API through the SDK's client, and turns failures into messages for the command line.
+use alloy_primitives::{Address, Bytes};
+use alloy_sol_types::{SolCall, SolError};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_client::{ClientError, HttpRpcClient, rpc};
+use pervade_contracts::{IGovernance, IPrecompile};
+use pervade_node::NodeError;
+use pervade_rpc_types::Capabilities;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The default timeout of a request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the command that helps with a precompile error. The node's message already explains the error itself.
+///
+/// All precompiles share `NotAuthorized`, so `is_of_things` selects the hint for it.
+fn revert_hint(output: &[u8], is_of_things: bool) -> Option<&'static str> {
+    match *output.first_chunk()? {
+        IPrecompile::NotAuthorized::SELECTOR if is_of_things => {
+            Some("`pervade thing show` names the owner; pass the owner's keystore with --key")
+        }
+        IPrecompile::NotAuthorized::SELECTOR => {
+            Some("only validator accounts can propose and vote; `pervade governance show` lists them")
+        }
+        IGovernance::UnknownProposal::SELECTOR => Some("`pervade governance list --all` lists the proposals"),
+        _ => None,
+    }
+}
+
+/// A connection to a running node. Its responses are not verified.
+#[derive(Debug, Clone)]
+pub struct Remote {
+    url: String,
+    /// The client, or `None` if the URL is invalid, in which case every call fails.
+    client: Option<HttpRpcClient>,
+}
+
+impl Remote {
+    /// Creates a client for the node at `url`, which has the form `http://host:port`.
+    pub fn new(url: impl Into<String>) -> Self {
+        let url = url.into();
+        Self { client: HttpRpcClient::new(&url).ok(), url }
+    }
+
+    /// Returns an error that names this node.
+    pub fn error(&self, reason: String) -> NodeError {
+        NodeError::Remote { url: self.url.clone(), reason }
+    }
+
+    /// Returns the SDK's client, configured to send each request once with the given timeout.
+    ///
+    /// # Errors
+    /// Returns an error if the URL is invalid.
+    pub fn client(&self, timeout: Duration) -> Result<HttpRpcClient, NodeError> {
+        let invalid = || self.error("invalid node URL; use the form http://127.0.0.1:8545".into());
+        Ok(self.client.clone().ok_or_else(invalid)?.with_timeout(timeout))
+    }
+
+    /// Calls a contract function at the latest block with `eth_call`.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or the call reverts.
+    pub async fn view<C: SolCall>(&self, from: Option<Address>, to: Address, call: &C) -> Result<C::Return, NodeError> {
+        let mut transaction = json!({ "to": to, "data": Bytes::from(call.abi_encode()) });
+        if let Some(from) = from {
+            transaction["from"] = json!(from);
+        }
+        let output: Bytes = self.call("eth_call", json!([transaction, "latest"])).await?;
+        C::abi_decode_returns(&output).map_err(|error| self.error(format!("{}: {error}", C::SIGNATURE)))
+    }
+
+    /// Returns the oldest block whose logs the node has. A node that started from a snapshot has no earlier logs.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn oldest_log_block(&self) -> Result<u64, NodeError> {
+        let capabilities: Capabilities = self.call("eth_capabilities", json!([])).await?;
+        Ok(capabilities.logs.oldest_block.to())
+    }
+
+    /// Calls a method and deserializes its result.
+    ///
+    /// # Errors
+    /// Returns [`NodeError::Remote`] if the request times out, or if the response is an error, too large or malformed.
+    pub async fn call<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, NodeError> {
+        self.call_within(method, params, REQUEST_TIMEOUT).await
+    }
+
+    /// Calls a method with a custom timeout.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::call`].
+    pub async fn call_within<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<T, NodeError> {
+        let result = self.client(timeout)?.call_raw(method, &params).await;
+        let result = result.and_then(|result| rpc::decode_result(method, &result));
+        result.map_err(|error| self.error(describe_error(&error, params[0]["to"] == json!(THINGS_ADDRESS))))
+    }
+}
+
+/// Formats a client error, and adds a hint if it is a known precompile error.
+pub(crate) fn describe_error(error: &ClientError, is_of_things: bool) -> String {
+    let ClientError::Rpc { method, message, data, .. } = error else { return error.to_string() };
+    match revert_hint(data, is_of_things) {
+        Some(hint) => format!("{method}: {message} Hint: {hint}"),
+        None => format!("{method}: {message}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::U64;
+
+    #[tokio::test]
+    async fn explains_unreachable_node_and_invalid_url() {
+        // Nothing listens on port 1.
+        for (url, reason) in [
+            ("http://127.0.0.1:1", "Connection refused"),
+            ("127.0.0.1:8545", "http://127.0.0.1:8545"),
+            ("localhost:8545", "http://127.0.0.1:8545"),
+        ] {
+            let error = Remote::new(url).call::<Value>("eth_chainId", json!([])).await.unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+
+    /// Returns the error of a call whose response has the given status, `Content-Length` and body.
+    async fn error_of(status: u16, length: usize, body: &str) -> String {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            let response = format!("HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{body}");
+            stream.write_all(response.as_bytes()).await.unwrap();
+            stream
+        };
+        tokio::join!(remote.call::<U64>("eth_call", json!([])), serve).0.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn explains_invalid_responses() {
+        let data = Bytes::from(IGovernance::UnknownProposal { proposalId: Default::default() }.abi_encode());
+        let revert = json!({ "jsonrpc": "2.0", "id": 0, "error": { "code": 3, "message": "reverted", "data": data } });
+        for (status, body, reason) in [
+            (200, revert.to_string().as_str(), "eth_call: reverted Hint: `pervade governance list --all`"),
+            (200, r#"{"jsonrpc":"2.0","id":0,"result":[]}"#, "eth_call: unexpected response"),
+            (200, "<html>", "not JSON"),
+            (401, "", "--rpc.keys"),
+            (403, "", "--http.vhosts"),
+            (502, "", "HTTP status 502"),
+        ] {
+            let error = error_of(status, body.len(), body).await;
+            assert!(error.contains(reason), "{error}");
+        }
+        let limit = rpc::RESPONSE_BYTES_MAX as usize;
+        assert!(error_of(200, limit, "<html>").await.contains("not JSON"), "a response at the limit must be read");
+        assert!(error_of(200, limit + 1, "<html>").await.contains("larger than"));
+    }
+
+    #[tokio::test]
+    async fn unresponsive_node_times_out() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
+        let error = remote.call_within::<Value>("eth_chainId", json!([]), Duration::from_millis(10)).await.unwrap_err();
+        assert!(error.to_string().ends_with("eth_chainId: no response within 0.01 s"), "{error}");
+    }
+
+    #[test]
+    fn hints_depend_on_the_error_and_the_precompile() {
+        let revert = IPrecompile::NotAuthorized { caller: Address::repeat_byte(7) }.abi_encode();
+        assert!(revert_hint(&revert, false).unwrap().contains("`pervade governance show` lists them"));
+        assert!(revert_hint(&revert, true).unwrap().contains("names the owner"));
+        let revert = IGovernance::ProposalNotOpen { status: IGovernance::ProposalStatus::Expired }.abi_encode();
+        assert_eq!(revert_hint(&revert, false), None);
+        assert_eq!(revert_hint(&[1], false), None);
+    }
+}

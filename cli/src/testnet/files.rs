@@ -1,0 +1,165 @@
+//! Creates and opens the directory of a test network.
+use super::{
+    CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE,
+    settings::{SYSTEMD_UNIT, TestnetPlan, compose_yaml, node_toml},
+};
+use alloy_primitives::{Address, U256, hex};
+use alloy_signer_local::PrivateKeySigner;
+use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig, params};
+use pervade_node::{
+    NodeError,
+    dev::mnemonic_accounts,
+    keys::{compressed_public_key, random_bytes, write_keystore},
+};
+use pervade_p2p::load_or_create_node_key;
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+/// The number of well-known mnemonic accounts that are funded if [`TestnetPlan::public_accounts`] is set.
+pub const FUNDED_ACCOUNTS: u32 = 10;
+/// The number of random bytes in a generated password.
+const PASSWORD_BYTES: usize = 16;
+
+/// The directory of a network.
+#[derive(Debug, Clone)]
+pub struct Testnet {
+    /// The path of the directory.
+    pub dir: PathBuf,
+    /// The chain specification.
+    pub spec: ChainSpec,
+    /// The validators' directories, in order.
+    pub validators: Vec<ValidatorDir>,
+}
+
+/// The directory of one validator.
+#[derive(Debug, Clone)]
+pub struct ValidatorDir {
+    /// The path of the directory.
+    pub dir: PathBuf,
+    /// The validator's account in the genesis.
+    pub account: Address,
+}
+
+/// Returns the directory of validator `index`.
+pub fn validator_dir(dir: &Path, index: usize) -> PathBuf {
+    dir.join(format!("node{index}"))
+}
+
+impl Testnet {
+    /// Generates and writes the keys, the genesis and the settings. `now` is the genesis timestamp in Unix seconds.
+    ///
+    /// # Errors
+    /// Returns an error if the directory already contains a network, the plan is invalid, or a file cannot be written.
+    pub fn create(dir: &Path, plan: &TestnetPlan, now: u64) -> Result<Self, NodeError> {
+        if !(1..=params::VALIDATORS_MAX).contains(&plan.validators) {
+            let reason = format!("{} is not between 1 and {}", plan.validators, params::VALIDATORS_MAX);
+            return Err(NodeError::Setting { setting: "validators", reason });
+        }
+        if !plan.hosts.is_empty() && plan.hosts.len() != plan.validators {
+            let reason = format!(
+                "{} hosts for {} validators: specify one host per validator",
+                plan.hosts.len(),
+                plan.validators
+            );
+            return Err(NodeError::Setting { setting: "host", reason });
+        }
+        plan.check()?;
+        if dir.join(GENESIS_FILE).exists() {
+            let reason = format!("{} already contains a network: choose another directory", dir.display());
+            return Err(NodeError::Setting { setting: "dir", reason });
+        }
+        let keys = (0..plan.validators)
+            .map(|index| {
+                let node_dir = validator_dir(dir, index);
+                fs::create_dir_all(&node_dir).map_err(NodeError::file("create", &node_dir))?;
+                let node_key = load_or_create_node_key(&node_dir.join(NODE_KEY_FILE))?;
+                Ok((PrivateKeySigner::random(), node_key.public().to_peer_id().to_string()))
+            })
+            .collect::<Result<Vec<_>, NodeError>>()?;
+        let validators = keys.iter().map(|(signer, _)| ValidatorConfig {
+            account: signer.address(),
+            public_key: compressed_public_key(signer),
+            power: params::POWER_DEFAULT,
+        });
+        let (spec, genesis) = genesis(plan, validators.collect(), now)?;
+        let addresses: Vec<String> =
+            keys.iter().enumerate().map(|(index, (_, peer_id))| plan.endpoints(index).multiaddress(peer_id)).collect();
+        let mut dirs = Vec::with_capacity(keys.len());
+        for (index, (signer, _)) in keys.iter().enumerate() {
+            let node_dir = validator_dir(dir, index);
+            let others = addresses.iter().enumerate().filter(|(other, _)| *other != index);
+            let others: Vec<_> = others.map(|(_, address)| address.clone()).collect();
+            let password = hex::encode(random_bytes::<PASSWORD_BYTES>());
+            write_new(&node_dir.join(PASSWORD_FILE), format!("{password}\n").as_bytes(), 0o600)?;
+            write_keystore(&node_dir.join(KEYSTORE_FILE), signer, &password)?;
+            write_new(&node_dir.join(CONFIG_FILE), node_toml(&plan.endpoints(index), &others).as_bytes(), 0o644)?;
+            write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
+            write_new(&node_dir.join("pervade.service"), SYSTEMD_UNIT.as_bytes(), 0o644)?;
+            dirs.push(ValidatorDir { dir: node_dir, account: signer.address() });
+        }
+        write_new(&dir.join("compose.yaml"), compose_yaml(plan.validators).as_bytes(), 0o644)?;
+        // Write this file last, because its presence marks the network as complete.
+        write_new(&dir.join(GENESIS_FILE), &genesis, 0o644)?;
+        Ok(Self { dir: dir.to_owned(), spec, validators: dirs })
+    }
+
+    /// Opens the network in `dir`, or returns `None` if there is none.
+    ///
+    /// # Errors
+    /// Returns an error if the genesis is invalid or a validator's directory is missing.
+    pub fn open(dir: &Path) -> Result<Option<Self>, NodeError> {
+        let file = dir.join(GENESIS_FILE);
+        if !file.exists() {
+            return Ok(None);
+        }
+        let spec = ChainSpec::read(&file)?;
+        let accounts = spec.pervade().map(|pervade| pervade.validators.clone()).unwrap_or_default();
+        let mut validators = Vec::with_capacity(accounts.len());
+        for (index, validator) in accounts.iter().enumerate() {
+            let node_dir = validator_dir(dir, index);
+            if !node_dir.join(CONFIG_FILE).exists() {
+                let reason = format!("{} is missing: create the network again", node_dir.join(CONFIG_FILE).display());
+                return Err(NodeError::Setting { setting: "dir", reason });
+            }
+            validators.push(ValidatorDir { dir: node_dir, account: validator.account });
+        }
+        Ok(Some(Self { dir: dir.to_owned(), spec, validators }))
+    }
+}
+
+fn genesis(plan: &TestnetPlan, validators: Vec<ValidatorConfig>, now: u64) -> Result<(ChainSpec, Vec<u8>), NodeError> {
+    let balance = U256::from(10).pow(U256::from(18)).saturating_mul(U256::from(plan.balance_ether));
+    let mut funded: Vec<_> = validators.iter().map(|validator| validator.account).collect();
+    if plan.public_accounts {
+        funded.extend(mnemonic_accounts(FUNDED_ACCOUNTS)?.iter().map(PrivateKeySigner::address));
+    }
+    let network = NetworkParams {
+        timestamp: now,
+        funded: funded.into_iter().map(|account| (account, balance)).collect(),
+        gas_limit: plan.gas_limit,
+        block_period_ms: plan.block_period_ms,
+        empty_block_period_ms: plan.empty_block_period_ms,
+        precompiles: PrecompileActivations::all_from_genesis(),
+        create2_deployer: true,
+        ..NetworkParams::new(plan.chain_id, validators)
+    };
+    let mut json = serde_json::to_vec_pretty(&ChainSpec::new_network(network))
+        .map_err(|e| NodeError::Stopped { part: "genesis builder", reason: e.to_string() })?;
+    json.push(b'\n');
+    Ok((ChainSpec::from_json("new genesis", &json)?, json))
+}
+
+/// Writes a new file with the given mode. It never overwrites a file, and the mode applies from creation, so secrets
+/// are never exposed.
+pub(crate) fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), NodeError> {
+    let write = || -> io::Result<()> {
+        let mut file: File = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
+        file.write_all(bytes)?;
+        file.sync_all()
+    };
+    write().map_err(NodeError::file("write", path))
+}

@@ -1,0 +1,221 @@
+//! The plan of a new network, and the templates for its configuration files.
+use super::{DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE};
+use pervade_node::NodeError;
+use std::net::IpAddr;
+
+/// The parameters of a network to generate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TestnetPlan {
+    /// The number of validators.
+    pub validators: usize,
+    /// The chain ID (EIP-155).
+    pub chain_id: u64,
+    /// The minimum time between blocks with transactions, in milliseconds.
+    pub block_period_ms: u64,
+    /// The maximum time between blocks, in milliseconds.
+    pub empty_block_period_ms: u64,
+    /// The block gas limit.
+    pub gas_limit: u64,
+    /// The balance of each validator's account in ether.
+    pub balance_ether: u64,
+    /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
+    /// networks.
+    pub public_accounts: bool,
+    /// The host name or IP address of each validator. If empty, all validators run on this machine on consecutive
+    /// ports.
+    pub hosts: Vec<String>,
+    /// The peer-to-peer port. On a shared machine, this is the first node's port.
+    pub port: u16,
+    /// The JSON-RPC HTTP port. On a shared machine, this is the first node's port.
+    pub http_port: u16,
+    /// The metrics port. On a shared machine, this is the first node's port.
+    pub metrics_port: u16,
+}
+
+/// The addresses and ports of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeEndpoints {
+    /// The host name or IP address at which peers reach the node.
+    pub host: String,
+    /// The peer-to-peer listen address.
+    pub addr: String,
+    /// The peer-to-peer port.
+    pub port: u16,
+    /// The JSON-RPC HTTP port.
+    pub http_port: u16,
+    /// The metrics port.
+    pub metrics_port: u16,
+}
+
+impl TestnetPlan {
+    /// Validates the hosts and ports.
+    ///
+    /// # Errors
+    /// Returns an error if a host is invalid or repeated, or if there are not enough ports.
+    pub(super) fn check(&self) -> Result<(), NodeError> {
+        let invalid = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
+        for (index, host) in self.hosts.iter().enumerate() {
+            check_host(host)?;
+            if self.hosts.iter().take(index).any(|other| other == host) {
+                return invalid("host", format!("{host} is specified twice: each host runs one validator"));
+            }
+        }
+        // On a shared machine, each node needs its own ports.
+        let more = if self.hosts.is_empty() { self.validators.saturating_sub(1) } else { 0 };
+        let ports = [("port", self.port), ("http.port", self.http_port), ("http.port", self.metrics_port)];
+        for (setting, port) in ports {
+            if usize::from(u16::MAX - port) < more {
+                let reason = format!("leaves too few ports for {} validators: choose a lower port", self.validators);
+                return invalid(setting, reason);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the addresses and ports of node `index`.
+    pub fn endpoints(&self, index: usize) -> NodeEndpoints {
+        let offset = |port: u16| port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX));
+        match self.hosts.get(index) {
+            Some(host) => NodeEndpoints {
+                host: host.clone(),
+                addr: "0.0.0.0".into(),
+                port: self.port,
+                http_port: self.http_port,
+                metrics_port: self.metrics_port,
+            },
+            None => NodeEndpoints {
+                host: "127.0.0.1".into(),
+                addr: "127.0.0.1".into(),
+                port: offset(self.port),
+                http_port: offset(self.http_port),
+                metrics_port: offset(self.metrics_port),
+            },
+        }
+    }
+}
+
+impl NodeEndpoints {
+    /// Returns the multiaddress at which peers reach the node with this peer ID.
+    pub fn multiaddress(&self, peer_id: &str) -> String {
+        multiaddress(&self.host, self.port, peer_id)
+    }
+}
+
+/// Checks that a `--host` value is a host name or an IP address.
+pub(crate) fn check_host(host: &str) -> Result<(), NodeError> {
+    let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    if is_name || host.parse::<IpAddr>().is_ok() {
+        return Ok(());
+    }
+    let reason = format!("`{host}` is neither a host name nor an IP address; use --port for the port");
+    Err(NodeError::Setting { setting: "host", reason })
+}
+
+/// Formats a node's multiaddress for the `trusted-peers` setting of other nodes.
+pub(crate) fn multiaddress(host: &str, port: u16, peer_id: &str) -> String {
+    let kind = match host.parse() {
+        Ok(IpAddr::V4(_)) => "ip4",
+        Ok(IpAddr::V6(_)) => "ip6",
+        Err(_) => "dns",
+    };
+    format!("/{kind}/{host}/tcp/{port}/p2p/{peer_id}")
+}
+
+/// Renders a node's configuration file.
+pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String]) -> String {
+    let peers: String = trusted_peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
+    let NodeEndpoints { addr, port, http_port, metrics_port, .. } = endpoints;
+    format!(
+        "# Settings of one validator. Paths are relative to this directory, so start the node here with
+# `pervade node --config node.toml`.
+chain = \"{GENESIS_FILE}\"
+datadir = \"{DATA_DIR}\"
+password = \"{PASSWORD_FILE}\"
+# Address for Prometheus metrics and health probes.
+metrics = \"127.0.0.1:{metrics_port}\"
+# IPC socket for `pervade admin`. Only the node's user can connect.
+ipcpath = \"pervade.ipc\"
+
+# The peer-to-peer network: the listen address, this node's identity, and the other validators.
+addr = \"{addr}\"
+port = {port}
+nodekey = \"{NODE_KEY_FILE}\"
+trusted-peers = [
+{peers}]
+
+[validator]
+key = \"{KEYSTORE_FILE}\"
+
+# JSON-RPC for local clients only. To expose it, put a TLS proxy in front of it and remove debug, trace and ots, which
+# re-execute blocks.
+[http]
+addr = \"127.0.0.1\"
+port = {http_port}
+api = \"eth,net,web3,txpool,pervade,debug,trace,ots\"
+
+[ws]
+addr = \"127.0.0.1\"
+port = {http_port}
+
+[rpc]
+# Accept transactions without a chain ID, such as the one that deploys Multicall3. They can be replayed on any chain, so
+# remove this if the same accounts hold value on other chains.
+allow-unprotected-txs = true
+"
+    )
+}
+
+/// The systemd unit for a node whose directory is installed as `/var/lib/pervade`.
+pub(super) const SYSTEMD_UNIT: &str = "\
+# Copy this directory to /var/lib/pervade, owned by the user pervade, and this file to /etc/systemd/system.
+[Unit]
+Description=Pervade validator
+After=network-online.target
+Wants=network-online.target
+
+[Service]
+User=pervade
+WorkingDirectory=/var/lib/pervade
+ExecStart=/usr/local/bin/pervade node --config node.toml
+ExecReload=/bin/sh -c 'kill -HUP $MAINPID'
+Restart=on-failure
+RestartSec=2
+# A restart cannot fix exit codes 1 (invalid settings or keys), 2 (invalid command line) or 3 (disk failure).
+# It may fix exit code 4 (an exhausted resource, an address that is not assigned yet, or a stopped component).
+RestartPreventExitStatus=1 2 3
+TimeoutStopSec=60
+LimitNOFILE=65536
+NoNewPrivileges=true
+ProtectSystem=strict
+ReadWritePaths=/var/lib/pervade
+ProtectHome=true
+PrivateTmp=true
+
+[Install]
+WantedBy=multi-user.target
+";
+
+/// Renders a Docker Compose file for the whole network. It mounts the host's binary, so no image has to be built.
+pub(super) fn compose_yaml(validators: usize) -> String {
+    let mut text = String::from(
+        "# Run the whole network with `docker compose up`. PERVADE is the path of a binary that runs on Debian 12.
+services:
+",
+    );
+    for index in 0..validators {
+        text.push_str(&format!(
+            "  node{index}:
+    image: debian:12-slim
+    network_mode: host
+    working_dir: /node
+    command: /usr/local/bin/pervade node --config node.toml
+    restart: on-failure
+    stop_grace_period: 60s
+    volumes:
+      - ./node{index}:/node
+      - ${{PERVADE:-/usr/local/bin/pervade}}:/usr/local/bin/pervade:ro
+"
+        ));
+    }
+    text
+}

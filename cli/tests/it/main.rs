@@ -1,0 +1,12 @@
+//! Integration tests of the `pervade` binary and its commands. They share one binary to save link time.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod config;
+mod dev_node;
+mod import;
+#[path = "../../../node/tests/it/network/mod.rs"]
+mod network;
+mod observations;
+mod process;
+mod testnet;
+mod validator_changes;

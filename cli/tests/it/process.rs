@@ -1,0 +1,311 @@
+//! Tests of the binary as an operator uses it: startup, signals, exit codes and keys.
+use std::{
+    fs::Permissions,
+    io::{BufRead, BufReader, Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Child, Command, Output, Stdio},
+    time::Duration,
+};
+
+fn pervade(dir: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pervade"));
+    command.current_dir(dir).env_clear();
+    command
+}
+
+fn run(dir: &Path, arguments: &[&str]) -> Output {
+    pervade(dir).args(arguments).output().unwrap()
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Starts a development node and waits until it prints its address.
+fn dev_node(dir: &Path) -> Child {
+    let mut command = pervade(dir);
+    command.args(["node", "--dev", "--http.port", "0", "--ws.port", "0"]);
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    assert!(http_address(&mut child).starts_with("127.0.0.1:"));
+    child
+}
+
+/// Reads the JSON-RPC HTTP address from a development node's banner.
+fn http_address(child: &mut Child) -> String {
+    let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+    let line = lines.find(|line| line.starts_with("HTTP:")).unwrap();
+    line.split_once("http://").unwrap().1.to_owned()
+}
+
+/// Calls `eth_blockNumber` on a new connection and returns the raw HTTP response.
+fn block_number(address: &str) -> String {
+    let body = r#"{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}"#;
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    let head = "POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\nconnection: close";
+    write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+fn signal(child: &Child, name: &str) {
+    let status = Command::new("kill").args([format!("-{name}"), child.id().to_string()]).status().unwrap();
+    assert!(status.success());
+}
+
+#[test]
+fn signal_shuts_node_down_gracefully() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["TERM", "INT"] {
+        let child = dev_node(dir.path());
+        signal(&child, name);
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        assert!(text(&output.stderr).contains("node stopped"), "{}", text(&output.stderr));
+    }
+}
+
+#[test]
+fn node_waiting_for_signer_can_be_stopped() {
+    let dir = tempfile::tempdir().unwrap();
+    assert!(run(dir.path(), &["testnet", "init", "--validators", "1", "--dir", "network"]).status.success());
+    let mut command = pervade(dir.path());
+    command.args(["node", "--chain", "network/genesis.json", "--datadir", "data", "--validator.signer", "unix:none"]);
+    command.args(["--addr", "127.0.0.1", "--port", "0", "--http.port", "0"]);
+    let mut node = command.stderr(Stdio::piped()).spawn().unwrap();
+    let waits = |line: std::io::Result<String>| line.unwrap().contains("waiting for the remote signer");
+    assert!(BufReader::new(node.stderr.as_mut().unwrap()).lines().any(waits));
+    signal(&node, "TERM");
+    assert_eq!(node.wait().unwrap().code(), Some(0));
+}
+
+#[test]
+fn unassigned_address_exits_with_retryable_code() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = run(dir.path(), &["node", "--dev", "--http.addr", "192.0.2.7", "--http.port", "0", "--ws.port", "0"]);
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(4), "{stderr}");
+    assert!(stderr.contains("192.0.2.7") && stderr.contains("or not yet"), "{stderr}");
+}
+
+#[test]
+fn sighup_reopens_log_file_without_stopping() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, rotated) = (dir.path().join("node.log"), dir.path().join("node.log.1"));
+    let mut command = pervade(dir.path());
+    command.args(["node", "--dev", "--http.port", "0", "--ws.port", "0", "--log.file", "node.log"]);
+    let mut node = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let address = http_address(&mut node);
+    std::fs::rename(&log, &rotated).unwrap();
+    signal(&node, "HUP");
+    while !log.exists() {
+        assert!(block_number(&address).contains("0x0"));
+    }
+    signal(&node, "TERM");
+    assert!(node.wait().unwrap().success());
+    assert!(!std::fs::read_to_string(&rotated).unwrap().contains("node stopped"));
+    assert!(std::fs::read_to_string(&log).unwrap().contains("node stopped"));
+}
+
+#[test]
+fn closed_stdout_exits_silently() {
+    let dir = tempfile::tempdir().unwrap();
+    // The first command uses `println!`, and the others return the write error.
+    for arguments in [
+        &["testnet", "init", "--validators", "1", "--dir", "network"][..],
+        &["genesis", "check", "network/genesis.json"],
+        &["completions", "bash"],
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let output = pervade(dir.path()).args(arguments).stdout(writer).output().unwrap();
+        let stderr = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(141), "{arguments:?}: {stderr}");
+        assert!(!stderr.contains("pipe") && !stderr.contains("panicked"), "{arguments:?}: {stderr}");
+    }
+}
+
+#[test]
+fn port_in_use_error_names_its_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    assert!(run(dir.path(), &["testnet", "init", "--validators", "1", "--dir", "network"]).status.success());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = listener.local_addr().unwrap();
+    let (port, free) = (taken.port().to_string(), "0".to_owned());
+    for (http, metrics, p2p, setting) in [
+        (&port, "127.0.0.1:0", &free, "--http.port"),
+        (&free, &*taken.to_string(), &free, "--metrics"),
+        (&free, "127.0.0.1:0", &port, "--port"),
+    ] {
+        let mut command = pervade(&dir.path().join("network/node0"));
+        command.args(["node", "--config", "node.toml", "--metrics", metrics, "--port", p2p]);
+        let output = command.args(["--http.port", http, "--ws.port", http]).output().unwrap();
+        let stderr = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
+        let last = stderr.lines().last().unwrap();
+        assert!(last.contains("in use") && last.contains(setting) && !stderr.contains("panicked"), "{stderr}");
+    }
+}
+
+#[test]
+fn rejects_second_devnet_in_same_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    // These ports are free for now. The metrics port is derived from the HTTP port.
+    let ports = [0; 2].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [http, p2p] = ports.map(|listener| listener.local_addr().unwrap().port().to_string());
+    let arguments = ["devnet", "--validators", "1", "--dir", "network", "--http.port", &http, "--port", &p2p];
+    let mut first = pervade(dir.path()).args(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut lines = BufReader::new(first.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.starts_with("Explorer:")));
+    let second = run(dir.path(), &arguments);
+    assert_eq!(second.status.code(), Some(1));
+    let stderr = text(&second.stderr);
+    assert!(stderr.contains("another `pervade devnet` is running in network"), "{stderr}");
+    signal(&first, "TERM");
+    assert!(lines.any(|line| line.starts_with("stopped")));
+    assert!(first.wait().unwrap().success());
+}
+
+/// Returns the number of file descriptors that a process has open.
+#[cfg(target_os = "linux")]
+fn open_files(child: &Child) -> usize {
+    std::fs::read_dir(format!("/proc/{}/fd", child.id())).unwrap().count()
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn idle_connections_do_not_exhaust_file_descriptors() {
+    const FILES: usize = 1_024;
+    // This process holds the client side of every connection.
+    pervade_node::files::raise_limit(0).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    // Set both the hard and the soft limit, so that the node cannot raise it.
+    let mut command = Command::new("bash");
+    command.current_dir(dir.path()).env_clear().args(["-c", &format!("ulimit -n {FILES}; exec \"$0\" \"$@\"")]);
+    command.arg(env!("CARGO_BIN_EXE_pervade")).args(["node", "--dev", "--http.port", "0", "--ws.port", "0"]);
+    let mut node = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let address = http_address(&mut node);
+    let idle: Vec<TcpStream> = (0..FILES).map(|_| TcpStream::connect(&address).unwrap()).collect();
+    let response = block_number(&address);
+    assert!(response.contains("0x0"), "{response}");
+    let open = open_files(&node);
+    assert!(open < FILES / 2, "{open} files are open");
+    // The shutdown needs descriptors to write the state and a new log file.
+    signal(&node, "TERM");
+    let output = node.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    drop(idle);
+}
+
+#[test]
+fn dev_node_prints_its_accounts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = pervade(dir.path());
+    command.args(["node", "--dev", "--http.port", "0", "--ws.port", "0"]).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+    let shown: Vec<String> = lines.take_while(|line| !line.starts_with("HTTP:")).collect();
+    signal(&child, "TERM");
+    assert!(child.wait().unwrap().success());
+    let shown = shown.join("\n");
+    for expected in [
+        "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266",
+        "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80",
+    ] {
+        assert!(shown.contains(expected), "{shown}");
+    }
+}
+
+#[test]
+fn data_directory_is_locked_to_one_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = pervade(dir.path());
+    command.args(["node", "--dev", "--http.port", "0", "--ws.port", "0", "--datadir", "d"]);
+    let mut first = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let lines = BufReader::new(first.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.into_iter().any(|line| line.starts_with("HTTP:")));
+    let second = run(dir.path(), &["node", "--dev", "--http.port", "0", "--ws.port", "0", "--datadir", "d"]);
+    assert_eq!(second.status.code(), Some(1));
+    assert!(text(&second.stderr).contains("in use"), "{}", text(&second.stderr));
+    signal(&first, "TERM");
+    assert!(first.wait().unwrap().success());
+}
+
+#[test]
+fn creates_shows_and_imports_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let password = dir.path().join("password");
+    std::fs::write(&password, "secret\n").unwrap();
+    let rejected = run(dir.path(), &["keys", "new", "k.json", "--password", "password"]);
+    assert!(text(&rejected.stderr).contains("chmod 600 password"), "{}", text(&rejected.stderr));
+    std::fs::set_permissions(&password, Permissions::from_mode(0o600)).unwrap();
+    std::fs::copy(&password, dir.path().join("other")).unwrap();
+    std::fs::write(dir.path().join("other"), "guess\n").unwrap();
+    let key = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80\n";
+    std::fs::write(dir.path().join("bare"), key).unwrap();
+
+    let created = run(dir.path(), &["keys", "new", "k.json", "--password", "password"]);
+    assert!(created.status.success(), "{}", text(&created.stderr));
+    let shown = run(dir.path(), &["keys", "show", "k.json", "--password", "password"]);
+    assert_eq!(text(&created.stdout), text(&shown.stdout));
+    let mode = std::fs::metadata(dir.path().join("k.json")).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+
+    let imported = run(dir.path(), &["keys", "import", "bare", "i.json", "--password", "password"]);
+    let stdout = text(&imported.stdout);
+    assert!(stdout.contains("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"), "{stdout}{}", text(&imported.stderr));
+    assert!(stdout.contains("0x038318535b54105d4a7aae60c08fc45f9687181b4fdfc625bd1a753fa7397fed75"), "{stdout}");
+
+    let rejected = run(dir.path(), &["keys", "show", "k.json", "--password", "other"]);
+    assert_eq!(rejected.status.code(), Some(1));
+    assert!(text(&rejected.stderr).contains("wrong password"), "{}", text(&rejected.stderr));
+    let missing = run(dir.path(), &["keys", "show", "none.json", "--password", "password"]);
+    assert!(text(&missing.stderr).contains("none.json"), "{}", text(&missing.stderr));
+}
+
+#[test]
+fn unknown_flag_is_usage_error() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(run(dir.path(), &["node", "--htpp"]).status.code(), Some(2));
+}
+
+#[test]
+fn version_includes_commit_and_target() {
+    let dir = tempfile::tempdir().unwrap();
+    let version = text(&run(dir.path(), &["--version"]).stdout);
+    let (number, rest) = version.trim().split_once(" (").unwrap();
+    assert_eq!(number, concat!("pervade ", env!("CARGO_PKG_VERSION")));
+    let (origin, target) = rest.trim_end_matches(')').split_once(", ").unwrap();
+    assert!(origin == "development build" || origin.chars().all(|c| c.is_ascii_hexdigit()), "{version}");
+    assert!(target.starts_with(std::env::consts::ARCH), "{version}");
+}
+
+#[test]
+fn completions_and_man_pages_cover_commands() {
+    let dir = tempfile::tempdir().unwrap();
+    for shell in ["bash", "zsh", "fish"] {
+        let script = text(&run(dir.path(), &["completions", shell]).stdout);
+        assert!(script.contains("devnet") && script.contains("testnet"), "{shell}: {script}");
+    }
+    // fish completes nothing if one of these options contains a dot.
+    let script = text(&run(dir.path(), &["completions", "fish"]).stdout);
+    let options = script.lines().find(|line| line.contains("h/help")).unwrap();
+    assert!(options.contains("log-format") && !options.contains('.'), "{options}");
+    assert!(run(dir.path(), &["man", "pages"]).status.success());
+    let page = |name: &str| std::fs::read_to_string(dir.path().join("pages").join(name)).unwrap();
+    assert!(page("pervade.1").contains("devnet"));
+    assert!(page("pervade-node.1").contains("txpool"));
+    assert!(page("pervade-keys-new.1").contains("password"));
+}
+
+#[test]
+fn allocator_uses_built_in_options() {
+    let dir = tempfile::tempdir().unwrap();
+    // With `confirm_conf`, jemalloc prints every option string that it reads.
+    let output = pervade(dir.path()).env("_RJEM_MALLOC_CONF", "confirm_conf:true").arg("--version").output().unwrap();
+    let stderr = text(&output.stderr);
+    assert!(stderr.contains("dirty_decay_ms:1000,oversize_threshold:1048576"), "{stderr}");
+}

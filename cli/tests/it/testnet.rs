@@ -1,0 +1,168 @@
+//! Tests that `pervade testnet init` writes files that nodes accept.
+use alloy_primitives::Address;
+use pervade_chainspec::ChainSpec;
+use pervade_cli::testnet::{Testnet, TestnetPlan};
+use pervade_node::{
+    config::NodeOptions,
+    keys::{compressed_public_key, read_keystore, read_password},
+};
+use std::{
+    collections::BTreeSet,
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Command, Output},
+};
+
+fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
+    TestnetPlan {
+        validators,
+        chain_id: 4242,
+        block_period_ms: 200,
+        empty_block_period_ms: 10_000,
+        gas_limit: 200_000_000,
+        balance_ether: 7,
+        public_accounts: hosts.is_empty(),
+        hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+        port: 30_303,
+        http_port: 8545,
+        metrics_port: 9090,
+    }
+}
+
+fn create(dir: &Path, plan: &TestnetPlan) -> Testnet {
+    Testnet::create(dir, plan, 1_800_000_000).unwrap()
+}
+
+/// Returns the accounts that have the plan's balance.
+fn funded(spec: &ChainSpec) -> BTreeSet<Address> {
+    let accounts = spec.genesis().alloc.iter();
+    accounts.filter(|(_, a)| a.balance.to_string() == "7000000000000000000").map(|(address, _)| *address).collect()
+}
+
+#[test]
+fn multi_host_network_funds_only_validators() {
+    let dir = tempfile::tempdir().unwrap();
+    let testnet = create(dir.path(), &plan(2, &["192.0.2.1", "192.0.2.2"]));
+    assert_eq!(funded(&testnet.spec), testnet.validators.iter().map(|validator| validator.account).collect());
+}
+
+#[test]
+fn each_validator_gets_valid_settings_and_its_genesis_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let testnet = create(dir.path(), &plan(2, &[]));
+    let spec = ChainSpec::read(&dir.path().join("genesis.json")).unwrap();
+    assert_eq!((spec.chain_id(), spec.genesis_hash()), (4242, testnet.spec.genesis_hash()));
+    assert_eq!(funded(&spec).len(), 12, "two validators and ten well-known accounts");
+    for (index, node) in testnet.validators.iter().enumerate() {
+        let config = NodeOptions::default().resolve(Some(&node.dir.join("node.toml"))).unwrap();
+        assert_eq!((config.network.port, config.http.port), (30_303 + index as u16, 8545 + index as u16));
+        assert_eq!(config.ws.port, config.http.port);
+        let network = config.network_config(&node.dir.join("data")).unwrap();
+        assert_eq!(network.trusted_peers.len(), 1);
+        let other = fs::read_to_string(testnet.validators[1 - index].dir.join("nodekey")).unwrap();
+        let peer = other.lines().find_map(|line| line.strip_prefix("peer:")).unwrap();
+        let expected = format!("/ip4/127.0.0.1/tcp/{}/p2p/{peer}", 30_303 + 1 - index);
+        assert_eq!(network.trusted_peers[0].to_string(), expected);
+
+        let password = read_password(Some(&node.dir.join("password.txt"))).unwrap();
+        let key = read_keystore(&node.dir.join("validator.json"), &password).unwrap();
+        let validator = &spec.pervade().unwrap().validators[index];
+        assert_eq!((validator.account, &validator.public_key), (node.account, &compressed_public_key(&key)));
+        for secret in ["validator.json", "password.txt", "nodekey"] {
+            let mode = fs::metadata(node.dir.join(secret)).unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "{secret}");
+        }
+        assert_eq!(
+            fs::read(node.dir.join("genesis.json")).unwrap(),
+            fs::read(dir.path().join("genesis.json")).unwrap()
+        );
+    }
+    let opened = Testnet::open(dir.path()).unwrap().unwrap();
+    assert_eq!(opened.validators.len(), 2);
+    assert_eq!(opened.validators[1].account, testnet.validators[1].account);
+}
+
+#[test]
+fn multi_host_validators_share_ports_and_trust_each_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let testnet = create(dir.path(), &plan(3, &["192.0.2.1", "2001:db8::2", "c.example.org"]));
+    let config = NodeOptions::default().resolve(Some(&testnet.validators[0].dir.join("node.toml"))).unwrap();
+    assert_eq!(
+        (config.network.port, config.http.port, config.network.addr.to_string()),
+        (30_303, 8545, "0.0.0.0".into())
+    );
+    let peers = &config.network.trusted_peers.0;
+    assert!(peers[0].starts_with("/ip6/2001:db8::2/tcp/30303/p2p/"), "{peers:?}");
+    assert!(peers[1].starts_with("/dns/c.example.org/tcp/30303/p2p/"), "{peers:?}");
+}
+
+#[test]
+fn rejects_invalid_plan_and_existing_network() {
+    let dir = tempfile::tempdir().unwrap();
+    let rejected = |plan: &TestnetPlan| Testnet::create(dir.path(), plan, 0).unwrap_err().to_string();
+    assert!(rejected(&plan(0, &[])).contains("between 1 and 128"));
+    assert!(rejected(&plan(129, &[])).contains("between 1 and 128"));
+    assert!(rejected(&plan(2, &["a"])).contains("1 hosts for 2 validators"));
+    assert!(Testnet::open(dir.path()).unwrap().is_none());
+    create(dir.path(), &plan(1, &[]));
+    assert!(rejected(&plan(1, &[])).contains("already contains a network"));
+}
+
+fn run(dir: &Path, arguments: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_pervade")).current_dir(dir).env_clear().args(arguments).output().unwrap()
+}
+
+#[test]
+fn init_prints_summary_and_writes_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let created = run(dir.path(), &["testnet", "init", "--validators", "2", "--dir", "network", "--chain-id", "99"]);
+    let printed = String::from_utf8(created.stdout).unwrap();
+    assert!(
+        created.status.success() && printed.contains("chain id   99") && printed.contains("127.0.0.1:30304"),
+        "{printed}"
+    );
+    let compose = fs::read_to_string(dir.path().join("network/compose.yaml")).unwrap();
+    assert!(compose.contains("  node1:") && !compose.contains("  node2:"));
+    assert!(dir.path().join("network/node1/pervade.service").is_file());
+    let again = run(dir.path(), &["testnet", "init", "--dir", "network"]);
+    assert_eq!(again.status.code(), Some(1));
+    // `devnet` does not resume a network of a different size.
+    let other = run(dir.path(), &["devnet", "--validators", "3", "--dir", "network"]);
+    let printed = String::from_utf8(other.stderr).unwrap();
+    assert!(printed.contains("but the network in network has 2"), "{printed}");
+}
+
+#[test]
+fn rejects_invalid_hosts_and_ports() {
+    let dir = tempfile::tempdir().unwrap();
+    let cases: [(&[&str], &str); 5] = [
+        (&["--validators", "2", "--host", "a", "--host", "a"], "specified twice"),
+        (&["--validators", "1", "--host", "a.example.org:30303"], "neither a host name nor an IP address"),
+        (&["--validators", "1", "--host", "http://a.example.org"], "neither a host name nor an IP address"),
+        (&["--port", "65534"], "--port: leaves too few ports"),
+        (&["--http.port", "64534"], "--http.port: leaves too few ports"),
+    ];
+    for (arguments, reason) in cases {
+        let rejected = run(dir.path(), &[&["testnet", "init", "--dir", "network"][..], arguments].concat());
+        let printed = String::from_utf8(rejected.stderr).unwrap();
+        assert!(rejected.status.code() == Some(1) && printed.contains(reason), "{arguments:?}: {printed}");
+        assert!(!dir.path().join("network").exists(), "{arguments:?}");
+    }
+}
+
+#[test]
+fn genesis_new_matches_testnet_genesis() {
+    let dir = tempfile::tempdir().unwrap();
+    let testnet = create(dir.path(), &plan(1, &["a.example.org"]));
+    let validator = &testnet.spec.pervade().unwrap().validators[0];
+    let named = format!("{}:{}", validator.account, validator.public_key);
+    let fund = format!("{}=7", validator.account);
+    let mut line = vec!["genesis", "new", "--validator", &named, "--fund", &fund, "--out", "new.json"];
+    line.extend(["--chain-id", "4242", "--block-period-ms", "200", "--timestamp", "1800000000"]);
+    let created = run(dir.path(), &line);
+    assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
+    let spec = ChainSpec::read(&dir.path().join("new.json")).unwrap();
+    let kind = |spec: &ChainSpec| (spec.genesis_hash(), spec.pervade().unwrap().precompiles);
+    assert_eq!(kind(&spec), kind(&testnet.spec));
+}

@@ -1,0 +1,104 @@
+# Prometheus alert rules for conditions that need an operator. `runbook` links to the page that explains the fix.
+# The rules expect the nodes under the job `pervade`, as in prometheus.yaml. All nodes of a job must belong to one network.
+groups:
+  - name: pervade-network
+    rules:
+      - alert: PervadeConsensusStalled
+        expr: max by (job) (pervade_consensus_stalled_seconds) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Consensus is stalled"
+          description: "More than two thirds of the voting power must be online. `pervade status` lists the missing validators and the next step."
+          runbook: docs/how-to/run-a-network.md#when-validators-fail
+      - alert: PervadeValidatorMissing
+        expr: max by (job) (increase(pervade_consensus_missed_proposals_total[10m])) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "A validator is missing its proposer slots"
+          description: "The network continues as long as more than two thirds of the voting power signs. `pervade status` lists the missing validators."
+          runbook: docs/how-to/run-a-network.md#when-validators-fail
+      - alert: PervadeDoubleSigning
+        expr: max by (job) (pervade_consensus_evidence_total) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A validator signed conflicting messages at the same height"
+          description: "Its key is in use by two processes or is compromised. `pervade_getEvidence` returns the evidence, and the log shows the validator's address. If the key is stolen, vote to remove it."
+          runbook: docs/how-to/run-a-network.md#if-a-key-is-in-use-elsewhere
+
+  - name: pervade-node
+    rules:
+      - alert: PervadeDown
+        expr: up{job="pervade"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is not responding"
+          description: "The node has exited or its host is unreachable. Check `journalctl -u pervade`. The exit code shows whether a restart can help."
+          runbook: docs/how-to/run-a-node.md#stop-a-node
+      - alert: PervadeRestarts
+        expr: resets(pervade_uptime_seconds[30m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} restarted {{ $value }} times in 30 minutes"
+          description: "The node keeps exiting, typically for lack of memory, file descriptors or disk space. Check its log."
+          runbook: docs/how-to/run-a-node.md#stop-a-node
+      - alert: PervadeBehind
+        expr: max by (job) (pervade_head_number) - on (job) group_right () pervade_head_number > 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $value }} blocks behind the others"
+          description: "The node is syncing slowly or not at all. Possible causes are a slow CPU or disk, no peers, or a version that does not support a fork."
+          runbook: docs/how-to/troubleshoot.md#missed-blocks
+      - alert: PervadeNoPeers
+        expr: pervade_peers == 0 and on (job) count by (job) (up) > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no peers"
+          description: "Check that port 30303 is open for TCP and UDP and that the addresses in `trusted-peers` are correct. `pervade admin peers` lists the connected peers."
+          runbook: docs/how-to/run-a-network.md#on-real-hosts
+      - alert: PervadeNotSigning
+        expr: increase(pervade_consensus_missed_blocks_total[10m]) > 0.9 * increase(pervade_blocks_total[10m]) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The validator {{ $labels.instance }} is synced but is not signing"
+          description: "Check its log. Another process may be using its key, its sign state may be missing, or its votes may arrive too late."
+          runbook: docs/how-to/troubleshoot.md#missed-blocks
+      - alert: PervadeClockSkew
+        # The gauge keeps its last value, so the skew is only current if the value is changing.
+        expr: abs(pervade_clock_skew_seconds) > 0.5 and changes(pervade_clock_skew_seconds[10m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and of another validator differ by {{ $value | humanizeDuration }}"
+          description: "Check that NTP is running on both hosts. If several nodes report skew, the faulty host is the validator named in their logs."
+          runbook: docs/how-to/troubleshoot.md#clock-skew
+      - alert: PervadeDiskSlow
+        # Each block waits for a disk sync. State is written in batches of up to eight blocks, so a larger backlog is growing.
+        expr: |
+          rate(pervade_block_commit_seconds_sum[5m]) / rate(pervade_block_commit_seconds_count[5m]) > 0.2
+          or min_over_time(pervade_storage_unwritten_blocks[5m]) >= 8
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is too slow"
+          description: "Block commits are waiting for the disk, which slows the node down."
+          runbook: docs/how-to/troubleshoot.md#missed-blocks
+      - alert: PervadeDiskFull
+        expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
+          description: "The node stops when the disk is full. Free up space or keep less history."
+          runbook: docs/reference/data-directory.md
+      - alert: PervadeGatewayUnfunded
+        expr: pervade_gateway_unfunded == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} cannot pay for its transactions"
+          description: "Device messages are not reaching the chain. Send funds to the account that `pervade_gatewayStatus` reports."
+          runbook: docs/reference/gateway.md

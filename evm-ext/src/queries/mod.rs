@@ -1,0 +1,8 @@
+//! Read-only queries of the precompiles' state after a block, for use by the rest of the node.
+mod database;
+pub mod governance;
+mod semantics;
+pub mod things;
+
+pub use database::{SeriesQuery, database_entries, database_page};
+pub use semantics::{binding, mapping};

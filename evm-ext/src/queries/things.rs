@@ -1,0 +1,121 @@
+//! Queries of things, requests and scheduled calls.
+use crate::{
+    precompiles::{StepBlock, protocol_step},
+    state::BlockState,
+};
+use alloy_primitives::{Address, B256, U256};
+use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
+use pervade_precompiles::{Frame, PrecompileError, things};
+use pervade_storage::{StateReader, StorageError};
+
+// Types that the queries return.
+pub use pervade_precompiles::things::{ContentRange, RequestRecord, ThingRecord};
+
+/// Returns a thing, or `None` if it is not registered in this state.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn thing(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: B256,
+) -> Result<Option<ThingRecord>, StorageError> {
+    query(spec, state, StepBlock::at(number), |frame| things::thing(frame, id))
+}
+
+/// Returns the thing whose description is referenced by a storage slot. See [`things::described_at`].
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn thing_described_at(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    slot: U256,
+) -> Result<Option<B256>, StorageError> {
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::described_at(frame, slot))?.flatten())
+}
+
+/// Returns a request, or `None` if there is none with this ID.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn request(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: U256,
+) -> Result<Option<RequestRecord>, StorageError> {
+    query(spec, state, StepBlock::at(number), |frame| things::request(frame, id))
+}
+
+/// Returns a page of a thing's open requests and the cursor of the next page. See [`things::requests`].
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn requests(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    thing: B256,
+    cursor: U256,
+    limit: usize,
+) -> Result<(Vec<U256>, U256), StorageError> {
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::requests(frame, (thing, cursor, limit)))?
+        .unwrap_or_default())
+}
+
+/// Returns a page of the open requests that are assigned to a gateway, and the cursor of the next page. `now` is the
+/// block's timestamp in Unix seconds. See [`things::requests_of_gateway`].
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn requests_of_gateway(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    now: u64,
+    gateway: Address,
+    before: U256,
+    limit: usize,
+) -> Result<(Vec<U256>, U256), StorageError> {
+    let page = query(spec, state, StepBlock::at(number), |frame| {
+        things::requests_of_gateway(frame, gateway, (before, limit, now))
+    })?;
+    Ok(page.unwrap_or_default())
+}
+
+/// Returns the time in Unix seconds at which the next scheduled call is due. The result is 0 if a call is already due
+/// at this base fee (wei per gas), and `None` if none is scheduled. A proposer uses it to stop waiting for
+/// transactions.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn next_due_time(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    base_fee: u64,
+) -> Result<Option<u64>, StorageError> {
+    Ok(query(spec, state, StepBlock { base_fee, ..StepBlock::at(number) }, things::next_due_time)?.flatten())
+}
+
+/// Runs a query. Returns `None` if it reverts or this is not a Pervade chain.
+fn query<T>(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    block: StepBlock,
+    read: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
+) -> Result<Option<T>, StorageError> {
+    if spec.pervade().is_none() {
+        return Ok(None);
+    }
+    let mut state = BlockState::new(state);
+    let result = protocol_step(spec, &mut state, THINGS_ADDRESS, block, |frame| match read(frame) {
+        Ok(result) => Ok(Some(result)),
+        Err(PrecompileError::Revert(_)) => Ok(None),
+        Err(error) => Err(error),
+    });
+    Ok(result?)
+}

@@ -1,0 +1,120 @@
+//! The asset tracking story. An escrow pays the supplier when a container reaches the retailer.
+use crate::network::{DemoNetwork, WAIT, ether};
+use alloy_primitives::B256;
+use alloy_sol_types::SolValue;
+use eyre::ensure;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings;
+use pervade_tests::{
+    gateway::{IAssetTracking, SimulatedDevice, now_ms},
+    harness::dev_account,
+    journey::abi::ISemantics::Format,
+};
+use serde_json::{Value, json};
+
+const CONTAINER: &str = "container-4711";
+const RETAILER: &str = "retailer-berlin";
+/// The price of the goods, in ether.
+const PRICE: u64 = 3;
+/// The route from the port of Hamburg to Berlin, as latitudes and longitudes.
+const ROUTE: [(f64, f64); 12] = [
+    (53.5396, 9.9300),
+    (53.4790, 10.2100),
+    (53.4290, 10.6020),
+    (53.3390, 10.9480),
+    (53.3240, 11.4990),
+    (53.2470, 11.8220),
+    (53.0760, 12.1240),
+    (52.9160, 12.5010),
+    (52.7560, 12.8410),
+    (52.6480, 13.0490),
+    (52.5610, 13.2460),
+    (52.5200, 13.3900),
+];
+/// The position of the retailer's loading ramp.
+const RAMP: (f64, f64) = (52.5200, 13.4050);
+/// The time between two positions, in milliseconds.
+const POSITION_MS: u64 = 25 * 60_000;
+/// The time between two temperature readings, in milliseconds.
+const READING_MS: u64 = 6 * 60_000;
+const READINGS: u64 = 90;
+
+pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
+    let model = include_str!("../../../contracts/models/position/model.json");
+    let program = include_str!("../../../contracts/models/position/owntracks.mapping.json");
+    let (_, positions) = network.owner.define(model, program).await?;
+    let climate = network.owner.define_model(include_str!("../../../contracts/models/climate/model.json")).await?;
+    let program = r#"{"observations":[{"property":"http://qudt.org/vocab/quantitykind/Temperature","value":"$.inside","unit":"Cel"}]}"#;
+    let readings = network.owner.define_mapping(climate, Format::Json, program).await?;
+
+    let (container, retailer) = (SimulatedDevice::new(CONTAINER), SimulatedDevice::new(RETAILER));
+    let about = json!({
+        "title": "Container 4711", "description": "A refrigerated container that signs its position and temperature.",
+    });
+    network.register(&container, CONTAINER, about).await?;
+    let about = json!({ "title": "Retailer, Berlin", "description": "The retailer's loading ramp." });
+    network.register(&retailer, RETAILER, about).await?;
+    let supplier = dev_account(3).address();
+    let initial_balance = network.owner.balance(supplier).await?;
+    let deadline = now_ms() / 1_000 + 3_600;
+    let arguments = (container.id(), retailer.id(), supplier, deadline).abi_encode_params();
+    let code = include_str!("../../../tests/contracts/AssetTracking.hex");
+    let escrow = network.owner.deploy(code, arguments, ether(PRICE)).await?;
+    for device in [&container, &retailer] {
+        device.grant(&mut network.owner, escrow).await?;
+    }
+    network.owner.call(escrow, &IAssetTracking::armCall {}, ether(1)).await?;
+    network.narrate("A customer puts 3 ether in escrow, to be paid when the container reaches the retailer.").await?;
+
+    let started = now_ms() - POSITION_MS * ROUTE.len() as u64;
+    let mut messages = Vec::new();
+    for (sequence, position) in (1..).zip(ROUTE) {
+        messages.push(at(&container, sequence, started + POSITION_MS * (sequence - 1), positions, position));
+    }
+    for reading in 0..READINGS {
+        let time = now_ms() - READING_MS * (READINGS - reading);
+        let payload = format!(r#"{{"inside":{:.2}}}"#, degrees(reading));
+        messages.push(container.signed_json(100 + reading, time, readings, payload.as_bytes()));
+    }
+    network.deliver(&container, CONTAINER, 99 + READINGS, &messages).await?;
+    network
+        .narrate("The container leaves Hamburg and publishes signed positions and temperatures. Nothing is paid yet.")
+        .await?;
+    network.print_link(&format!("history/{}", container.id()));
+    network.ensure_earned(supplier, initial_balance, 0).await?;
+
+    network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, now_ms(), positions, RAMP)]).await?;
+    network
+        .deliver(&container, CONTAINER, 50, &[at(&container, 50, now_ms(), positions, (RAMP.0 + 0.0001, RAMP.1))])
+        .await?;
+    let trigger = network.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
+    let query = IThings::triggerOfCall { triggerId: trigger };
+    network.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
+    ensure!(network.owner.balance(escrow).await?.is_zero(), "the escrow did not pay out");
+    network.ensure_earned(supplier, initial_balance, PRICE).await?;
+    network
+        .narrate("The container is within 50 meters of the retailer. A trigger pays the supplier automatically.")
+        .await?;
+    network.print_link(&format!("trigger/{trigger}"));
+    Ok(())
+}
+
+/// Returns a signed OwnTracks location message.
+fn at(
+    device: &SimulatedDevice,
+    sequence: u64,
+    time_ms: u64,
+    mapping: B256,
+    (latitude, longitude): (f64, f64),
+) -> Value {
+    let seconds = time_ms / 1_000;
+    let payload = format!(r#"{{"_type":"location","lat":{latitude:.7},"lon":{longitude:.7},"tst":{seconds}}}"#);
+    device.signed_json(sequence, time_ms, mapping, payload.as_bytes())
+}
+
+/// Returns a simulated temperature with a cooling cycle and one spike from an open door.
+fn degrees(reading: u64) -> f64 {
+    let cooling = 0.6 * (reading as f64 / 4.0).sin();
+    let door = if (40..52).contains(&reading) { 3.8 - 0.3 * (reading - 40) as f64 } else { 0.0 };
+    4.0 + cooling + door
+}

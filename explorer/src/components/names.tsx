@@ -1,0 +1,72 @@
+/** Links to accounts, blocks, transactions, requests, triggers and things. */
+import { PRECOMPILES, accountOf, isSystem } from "../chain";
+import { count, shorten } from "../format";
+import { cached, useQuery } from "../live";
+import { call } from "../rpc";
+import { link } from "../router";
+import type { Hex, ThingRecord } from "../types";
+
+/** A two-color icon that is derived from an address. */
+function Identicon({ address }: { address: string }) {
+  const hue = (offset: number) => (Number.parseInt(address.slice(offset, offset + 4), 16) || 0) % 360;
+  const color = (offset: number) => `hsl(${hue(offset)} 45% 52%)`;
+  return (
+    <svg class="mark" viewBox="0 0 12 12" aria-hidden="true">
+      <circle cx="6" cy="6" r="6" fill={color(2)} />
+      <path d="M6 0a6 6 0 0 1 0 12z" fill={color(8)} />
+    </svg>
+  );
+}
+
+export function Account({ address, full }: { address: Hex; full?: boolean }) {
+  const lower = address.toLowerCase();
+  const name = isSystem(address) ? "System" : PRECOMPILES[lower]?.name;
+  return (
+    <a class={name ? "account" : "account code"} href={link("account", lower)} title={address}>
+      {name ? name : <><Identicon address={lower} />{full ? address : shorten(lower)}</>}
+    </a>
+  );
+}
+
+export const BlockNumber = ({ number }: { number: number | Hex }) => <a href={link("block", Number(number))}>{count(number)}</a>;
+
+export const TransactionHash = ({ hash, full }: { hash: Hex; full?: boolean }) => (
+  <a class="code" href={link("transaction", hash)} title={hash}>
+    {full ? hash : shorten(hash)}
+  </a>
+);
+
+export const RequestNumber = ({ id }: { id: bigint | Hex }) => <a href={link("request", BigInt(id))}>request&nbsp;{count(id)}</a>;
+export const TriggerNumber = ({ id }: { id: bigint | Hex }) => <a href={link("trigger", BigInt(id))}>trigger&nbsp;{count(id)}</a>;
+
+/** Returns the record of a thing, or `null` if it is not registered. The result is cached after the first lookup. */
+export const thing = (id: Hex): Promise<ThingRecord | null> => cached(`thing ${id}`, () => call("pervade_getThing", [id]));
+
+/** Returns the display name of a thing: the title of its description, or its ID. */
+export function titleOf(record: ThingRecord): string {
+  try {
+    const { title } = JSON.parse(record.description) as { title?: unknown };
+    if (typeof title === "string" && title.trim()) return title;
+  } catch {
+    // The chain accepts only valid JSON, but fall back to the ID anyway.
+  }
+  return record.id;
+}
+
+/** The name of a thing, or its abbreviated hash while the name is unknown. */
+export function Thing({ id, linked = true }: { id: Hex; linked?: boolean }) {
+  const { value } = useQuery(`name of ${id}`, () => thing(id));
+  const name = value ? titleOf(value) : <span class="code">{shorten(id)}</span>;
+  if (!linked) return <>{name}</>;
+  return (
+    <a href={link("thing", id)} title={value?.id ?? id}>
+      {name}
+    </a>
+  );
+}
+
+/** The source of an observation, which is an account or a thing. */
+export function Source({ word }: { word: Hex }) {
+  const account = accountOf(word);
+  return account ? <Account address={account} /> : <Thing id={word} />;
+}

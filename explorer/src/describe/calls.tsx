@@ -1,0 +1,130 @@
+/** One-sentence descriptions of transactions. */
+import type { ComponentChildren } from "preact";
+import { type Decoded, GOVERNANCE, PRECOMPILES, decodeCall, isSystem } from "../chain";
+import { REQUEST_FAILURES, dateTime, ether, plural } from "../format";
+import { Account, RequestNumber, Thing, TriggerNumber } from "../components/names";
+import type { Hex, Transaction } from "../types";
+import { proposal } from "./proposals";
+
+/** The verb for each `IThings.Operation`. */
+const OPERATIONS = ["Reads", "Writes", "Invokes"];
+const GRANTS = ["read", "write", "invoke", "watch"];
+
+/** Lists the operations in a grant's bit mask. */
+export const describeOperations = (operations: number): string =>
+  GRANTS.filter((_, bit) => operations & (1 << bit)).join(", ") || "nothing";
+
+/** Describes the expiry of a grant. A time beyond the range of `Date` means that the grant never expires. */
+export const until = (expiry: bigint): string => (expiry > 8_640_000_000_000n ? "indefinitely" : `until ${dateTime(Number(expiry) * 1000)}`);
+
+// biome-ignore lint: the argument types depend on the ABI item.
+type CallDescriptions = Record<string, (args: Record<string, any>) => ComponentChildren>;
+
+const THINGS_CALLS: CallDescriptions = {
+  register: ({ id }) => <>Registers the thing <q>{id}</q></>,
+  update: ({ thing }) => <>Updates the description of <Thing id={thing} /></>,
+  rotateKey: ({ thing }) => <>Rotates the key of <Thing id={thing} /></>,
+  transferThing: ({ thing, owner }) => <>Transfers <Thing id={thing} /> to <Account address={owner} /></>,
+  retire: ({ thing }) => <>Retires <Thing id={thing} /></>,
+  assignGateways: ({ thing, gateways }) =>
+    gateways.length > 0 ? <>Assigns {plural(gateways.length, "gateway")} to <Thing id={thing} /></> : <>Assigns the default gateways to <Thing id={thing} /></>,
+  grant: ({ thing, consumer, operations, expiry }) => <>Allows <Account address={consumer} /> to {describeOperations(operations)} <Thing id={thing} /> {until(expiry)}</>,
+  request: ({ request_: { thing, operation, affordance } }) => <>{OPERATIONS[operation]} <q>{affordance}</q> on <Thing id={thing} /></>,
+  cancel: ({ requestId }) => <>Cancels <RequestNumber id={requestId} /></>,
+  queue: ({ requestId }) => <>Queues <RequestNumber id={requestId} /> until the device is reachable</>,
+  report: ({ requestId, code }) =>
+    code === 0 ? <>Reports the result of <RequestNumber id={requestId} /></> : <>Reports that <RequestNumber id={requestId} /> failed: {REQUEST_FAILURES[code] ?? `code ${code}`}</>,
+  retryCallback: ({ requestId }) => <>Retries the callback of <RequestNumber id={requestId} /></>,
+  publish: ({ message }) => <>Publishes a message from <Thing id={message.thing} /></>,
+  publishBatch: ({ messages }) => {
+    const things = [...new Set<Hex>(messages.map((message: { thing: Hex }) => message.thing))];
+    return <>Publishes {plural(messages.length, "message")} from {things[0] && things.length === 1 ? <Thing id={things[0]} /> : plural(things.length, "thing")}</>;
+  },
+  createTrigger: ({ trigger }) => <>Creates a trigger{/^0x0+$/.test(trigger.thing) ? "" : <> on <Thing id={trigger.thing} /></>}</>,
+  deleteTrigger: ({ triggerId }) => <>Deletes <TriggerNumber id={triggerId} /></>,
+  resumeTrigger: ({ triggerId }) => <>Resumes <TriggerNumber id={triggerId} /></>,
+  fund: ({ account }) => <>Deposits callback funds for <Account address={account} /></>,
+  withdraw: ({ value }) => <>Withdraws {ether(value)}</>,
+};
+
+const DATABASE_CALLS: CallDescriptions = {
+  open: () => <>Opens a database</>,
+  offer: ({ to }) => <>Offers a database to <Account address={to} /></>,
+  accept: () => <>Accepts ownership of a database</>,
+  setWriter: ({ account, allowed }) => <>{allowed ? "Grants" : "Revokes"} write access to a table for <Account address={account} /></>,
+  setEvents: () => <>Configures the events of a database</>,
+  declare: () => <>Declares the columns of a table</>,
+  add: () => <>Adds a row</>,
+  put: () => <>Writes a row</>,
+  setField: () => <>Updates a field of a row</>,
+  putMany: ({ keys }) => <>Writes {plural(keys.length, "row")}</>,
+  remove: () => <>Removes a row</>,
+  append: () => <>Appends to a time series</>,
+  appendMany: ({ values }) => <>Appends {plural(values.length, "entry", "entries")} to a time series</>,
+  correct: () => <>Corrects an entry of a time series</>,
+  removeEntry: () => <>Removes an entry from a time series</>,
+  trim: () => <>Trims a time series</>,
+  setProvider: ({ thing }) => <>Sets a data provider for <Thing id={thing} /></>,
+  fetch: ({ request }) => <>Fetches verified data from <Thing id={request.thing} /></>,
+  fetchContent: () => <>Fetches a file by its content identifier</>,
+};
+
+const SEMANTICS_CALLS: CallDescriptions = {
+  defineModel: ({ iri }) => <>Defines the model <q>{iri}</q></>,
+  defineMapping: () => <>Defines a mapping</>,
+  record: () => <>Records the observations in a payload</>,
+  translate: () => <>Translates a payload</>,
+  bindEvent: ({ emitter }) => <>Binds an event of <Account address={emitter} /> to a mapping</>,
+  bindCall: ({ target }) => <>Binds a function of <Account address={target} /> to a mapping</>,
+  unbindEvent: ({ emitter }) => <>Unbinds an event of <Account address={emitter} /></>,
+  unbindCall: ({ target }) => <>Unbinds a function of <Account address={target} /></>,
+};
+
+const GOVERNANCE_CALLS: CallDescriptions = {
+  propose: ({ action, arguments: encodedArguments }) => <>Proposes: {proposal(action, encodedArguments)}</>,
+  vote: ({ proposalId, support }) => <>Votes {support ? "for" : "against"} proposal {String(proposalId)}</>,
+  join: ({ proposalId }) => <>Joins the validator set under proposal {String(proposalId)}</>,
+};
+
+const TOKEN_CALLS: CallDescriptions = {
+  transfer: ({ to }) => <>Transfers tokens to <Account address={to} /></>,
+  approve: ({ spender }) => <>Approves <Account address={spender} /> to spend tokens</>,
+  transferFrom: ({ from, to }) => <>Transfers tokens from <Account address={from} /> to <Account address={to} /></>,
+  mint: ({ to }) => <>Mints tokens for <Account address={to} /></>,
+};
+
+const DESCRIPTIONS: Record<string, CallDescriptions> = {
+  Things: THINGS_CALLS,
+  "Contract Database": DATABASE_CALLS,
+  Semantics: SEMANTICS_CALLS,
+  Governance: GOVERNANCE_CALLS,
+};
+
+/**
+ * Describes a system transaction. The first byte of its calldata is the kind of scheduled call, and the rest is the ID.
+ */
+export function describeSystemTransaction({ to, input }: Pick<Transaction, "to" | "input">): ComponentChildren {
+  const kind = Number.parseInt(input.slice(2, 4), 16);
+  const id: bigint = BigInt(`0x0${input.slice(4)}`);
+  if (to?.toLowerCase() === GOVERNANCE) return <>Enacts proposal {String(id)}</>;
+  return kind === 1 ? <>Runs the action of <TriggerNumber id={id} /></> : <>Runs the callback of <RequestNumber id={id} /></>;
+}
+
+/** Describes a decoded contract call. */
+function describeCall(to: Hex, { name, args }: Decoded): ComponentChildren {
+  const contract = PRECOMPILES[to.toLowerCase()];
+  const known = (contract ? DESCRIPTIONS[contract.name] : TOKEN_CALLS)?.[name];
+  return known ? known(args) : <>Calls <code>{name}</code> on <Account address={to} /></>;
+}
+
+/** A one-sentence description of a transaction. */
+export function TransactionDescription({ transaction }: { transaction: Pick<Transaction, "from" | "to" | "input" | "value"> }) {
+  const { from, to, input, value } = transaction;
+  if (isSystem(from)) return describeSystemTransaction(transaction);
+  if (!to) return <>Creates a contract</>;
+  if (input === "0x") return <>Sends {ether(value)} to <Account address={to} /></>;
+  const decoded = decodeCall(to, input);
+  const amount = BigInt(value) > 0n && <>, with {ether(value)}</>;
+  if (decoded) return <>{describeCall(to, decoded)}{amount}</>;
+  return <>Calls <Account address={to} />{amount}</>;
+}

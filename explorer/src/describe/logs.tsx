@@ -1,0 +1,102 @@
+/** One-sentence descriptions of logs. */
+import type { ComponentChildren } from "preact";
+import { decodeErrorResult } from "viem/utils";
+import { formatError } from "../../../sdk/javascript/src/error-format";
+import { PRECOMPILES, decodeLog } from "../chain";
+import { REQUEST_FAILURES, MESSAGE_REJECTIONS, ether, plural, shorten } from "../format";
+import { Account, RequestNumber, Source, Thing, TriggerNumber } from "../components/names";
+import { Reading } from "../components/properties";
+import type { Hex, Log, Observation } from "../types";
+import { describeOperations, until } from "./calls";
+import { proposal } from "./proposals";
+
+/** The description of a request's transition to each `IThings.Status`. */
+export const STATUSES = ["", "was created", "was queued", "was settled", "was fulfilled", "failed", "expired", "was canceled", "was parked because its callback failed"];
+
+const KINDS: Observation["kind"][] = ["number", "text", "bool", "bytes", "position"];
+
+// biome-ignore lint: the argument types depend on the ABI item.
+type Arguments = Record<string, any>;
+
+/** Converts an ABI-decoded observation to the form that the JSON-RPC API returns. */
+export function fromEvent({ subject, property, kind, number, exponent, data, unit, timeMs }: Arguments): Observation {
+  const text = (hex: Hex) => new TextDecoder().decode(Uint8Array.from(hex.slice(2).match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)));
+  const low = BigInt.asIntN(128, number);
+  const position = { latitude: Number(number >> 128n) / 1e7, longitude: Number(low) / 1e7 };
+  const kindName = KINDS[kind] ?? "bytes";
+  const value = kindName === "text" ? text(data) : kindName === "bool" ? number !== 0n : position;
+  const word = `0x${BigInt.asUintN(256, number).toString(16)}` as Hex;
+  return { subject, property, iri: null, kind: kindName, value, unit, number: word, exponent, data, timeMs: `0x${timeMs.toString(16)}` };
+}
+
+/** Decodes revert data into a message, or abbreviates the data if the error is unknown. */
+function revertReason(output: Hex): string {
+  if (output === "0x") return "out of gas, or reverted without a reason";
+  try {
+    const error = decodeErrorResult({ abi: Object.values(PRECOMPILES).flatMap(({ abi }) => abi), data: output });
+    return formatError(error) ?? String(error.args?.[0] ?? shorten(output));
+  } catch {
+    return shorten(output, 8);
+  }
+}
+
+const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> = {
+  ThingRegistered: ({ thing, owner }) => <><Thing id={thing} /> was registered by <Account address={owner} /></>,
+  Enrolled: ({ thing, fleet }) => <><Thing id={thing} /> was enrolled in <Thing id={fleet} /></>,
+  EnrollmentQuotaSet: ({ fleet, quota }) => <>Gateways may enroll {plural(Number(quota), "device")} in <Thing id={fleet} /></>,
+  PresenceChanged: ({ thing, offline }) => <><Thing id={thing} /> is {offline ? "offline" : "back online"}</>,
+  ThingUpdated: ({ thing }) => <>The description of <Thing id={thing} /> was updated</>,
+  ThingTransferred: ({ thing, owner }) => <><Thing id={thing} /> was transferred to <Account address={owner} /></>,
+  KeyRotated: ({ thing }) => <>The key of <Thing id={thing} /> was rotated</>,
+  ThingRetired: ({ thing }) => <><Thing id={thing} /> was retired</>,
+  GatewaysAssigned: ({ thing, gateways }) => <>{gateways.length > 0 ? plural(gateways.length, "gateway") : "The default gateways"} may serve <Thing id={thing} /></>,
+  Granted: ({ thing, consumer, operations, expiry }) => <><Account address={consumer} /> may {describeOperations(operations)} <Thing id={thing} /> {until(expiry)}</>,
+  Requested: ({ requestId, thing, requester }) => <><Account address={requester} /> sent <RequestNumber id={requestId} /> to <Thing id={thing} /></>,
+  StatusChanged: ({ requestId, status, code }) => <><RequestNumber id={requestId} /> {STATUSES[status]}{code > 0 && <>: {REQUEST_FAILURES[code] ?? `code ${code}`}</>}</>,
+  Published: ({ thing, sequence }) => <><Thing id={thing} /> published message {String(sequence)}</>,
+  MessageRejected: ({ thing, sequence, code }) => <>Message {String(sequence)} from <Thing id={thing} /> was rejected: {MESSAGE_REJECTIONS[code] ?? `code ${code}`}</>,
+  TriggerCreated: ({ triggerId, owner }) => <><Account address={owner} /> created <TriggerNumber id={triggerId} /></>,
+  Triggered: ({ triggerId, firing, succeeded }) => <><TriggerNumber id={triggerId} /> fired (firing {firing}) and {succeeded ? "its action succeeded" : "its action failed"}</>,
+  ActionFailed: ({ triggerId, output }) => <>The action of <TriggerNumber id={triggerId} /> failed: {revertReason(output)}</>,
+  CallbackFailed: ({ requestId, output }) => <>The callback of <RequestNumber id={requestId} /> failed: {revertReason(output)}</>,
+  GatewayAttested: ({ thing, gateway }) => <><Account address={gateway} /> attested a message from <Thing id={thing} /></>,
+  MinTrustLevelSet: ({ thing, minimum }) => <>The minimum trust level of <Thing id={thing} /> was set to {["None", "Gateway", "Quorum", "Device"][minimum]}</>,
+  TriggerSuspended: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was suspended: insufficient funds</>,
+  TriggerDeleted: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was deleted</>,
+  Funded: ({ account, value }) => <><Account address={account} /> received {ether(value)} in callback funds</>,
+  Withdrawn: ({ account, to, value }) => <><Account address={account} /> withdrew {ether(value)} to <Account address={to} /></>,
+  OwnerSet: ({ database, owner }) => <><Account address={owner} /> owns the database <span class="code">{shorten(database)}</span></>,
+  Offered: ({ to }) => <>A database was offered to <Account address={to} /></>,
+  WriterSet: ({ account, allowed }) => <><Account address={account} /> {allowed ? "may" : "may no longer"} write to a table</>,
+  Declared: ({ columns }) => <>A table was declared with the columns <q>{columns}</q></>,
+  Changed: ({ key }) => <>The data at key <span class="code">{shorten(key)}</span> changed</>,
+  Written: ({ key }) => <>Row <span class="code">{shorten(key)}</span> was written</>,
+  FieldWritten: ({ key }) => <>A field of row <span class="code">{shorten(key)}</span> was written</>,
+  Removed: ({ key }) => <>Row <span class="code">{shorten(key)}</span> was removed</>,
+  Appended: () => <>An entry was appended to a time series</>,
+  Corrected: () => <>An entry of a time series was corrected</>,
+  EntryRemoved: () => <>An entry of a time series was removed</>,
+  Trimmed: ({ removed }) => <>{plural(Number(removed), "entry", "entries")} trimmed from a time series</>,
+  ProviderSet: ({ owner }) => <><Account address={owner} /> set a data provider</>,
+  ModelDefined: ({ iri }) => <>The model <q>{iri}</q> was defined</>,
+  MappingDefined: ({ mappingId }) => <>The mapping <span class="code">{shorten(mappingId)}</span> was defined</>,
+  EventBound: ({ emitter }) => <>An event binding of <Account address={emitter} /> changed</>,
+  CallBound: ({ target }) => <>A call binding of <Account address={target} /> changed</>,
+  ValueRejected: ({ source, reason }) => <>A value from <Source word={source} /> was rejected: {revertReason(reason)}</>,
+  Observed: ({ source, observation, mappingId }) => <><Source word={source} /> reported <Reading observation={fromEvent(observation)} mapping={mappingId} /></>,
+  Proposed: ({ proposalId, proposer, action, arguments: encodedArguments }) => <><Account address={proposer} /> created proposal {String(proposalId)}: {proposal(action, encodedArguments)}</>,
+  Voted: ({ proposalId, account, support }) => <><Account address={account} /> voted {support ? "for" : "against"} proposal {String(proposalId)}</>,
+  Enacted: ({ proposalId, effectiveBlock }) => <>Proposal {String(proposalId)} was enacted and takes effect at block {String(effectiveBlock)}</>,
+};
+
+const TOKEN_EVENTS: Record<string, (args: Arguments) => ComponentChildren> = {
+  Transfer: ({ from, to, value, tokenId }) => <>{value === undefined ? `Token ${shorten(String(tokenId))}` : `${value} units`} transferred from <Account address={from} /> to <Account address={to} /></>,
+  Approval: ({ owner, spender }) => <><Account address={spender} /> may spend tokens of <Account address={owner} /></>,
+};
+
+export function LogDescription({ log }: { log: Log }) {
+  const decoded = decodeLog(log);
+  const known = decoded && (PRECOMPILES[log.address.toLowerCase()] ? PRECOMPILE_EVENTS : TOKEN_EVENTS)[decoded.name];
+  if (known) return known(decoded.args);
+  return <><Account address={log.address} /> emitted a log{log.topics[0] && <> <span class="code">{shorten(log.topics[0])}</span></>}</>;
+}

@@ -1,0 +1,126 @@
+/** The application shell and the route table. */
+import { type ComponentChildren, render } from "preact";
+import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
+import "uplot/dist/uPlot.min.css";
+import "./style.css";
+import { count } from "./format";
+import { startPolling, useLive } from "./live";
+import { Empty, ErrorMessage, RelativeTime } from "./components/layout";
+import { Account } from "./components/names";
+import { useRoute } from "./router";
+import type { Hex } from "./types";
+import { AccountView } from "./views/account";
+import { BlockView } from "./views/block";
+import { Chain } from "./views/chain";
+import { Governance } from "./views/governance";
+import { AssetHistory } from "./views/asset-history";
+import { Overview } from "./views/overview";
+import { RequestList, RequestView } from "./views/request";
+import { Search } from "./views/search";
+import { ThingView } from "./views/thing";
+import { Things } from "./views/things";
+import { TransactionView } from "./views/transaction";
+import { TriggerView } from "./views/trigger";
+
+/** The navigation sections, each with its routes and the SVG path of its icon. */
+const SECTIONS: [name: string, href: string, views: string[], icon: string][] = [
+  ["Overview", "#/", [""], "M3 12h4l3-8 4 16 3-8h4"],
+  ["Things", "#/things", ["things", "thing"], "M12 20v-8M8.5 15.5a5 5 0 1 1 7 0M5.6 18.4a9 9 0 1 1 12.8 0"],
+  ["Requests", "#/requests", ["requests", "request", "trigger"], "M4 8h14l-4-4M20 16H6l4 4"],
+  ["History", "#/history", ["history"], "M6 19a2 2 0 1 0 0-.1M18 5a2 2 0 1 0 0-.1M8 19h7a3.5 3.5 0 0 0 0-7H9a3.5 3.5 0 0 1 0-7h7"],
+  ["Chain", "#/chain", ["chain", "block", "transaction", "account"], "M10 14a4 4 0 0 1 0-5.7l3-3a4 4 0 0 1 5.7 5.7l-1.4 1.4M14 10a4 4 0 0 1 0 5.7l-3 3A4 4 0 0 1 5.3 13l1.4-1.4"],
+  ["Governance", "#/governance", ["governance", "proposal"], "M5 12l5 5L20 7"],
+];
+
+function view([name = "", id = ""]: string[]): ComponentChildren {
+  const isNumber = /^\d+$/.test(id);
+  const isHash = /^0x[0-9a-f]{64}$/i.test(id);
+  if (name === "") return <Overview />;
+  if (name === "things") return <Things key={id} text={id} />;
+  if (name === "requests") return <RequestList />;
+  if (name === "chain") return <Chain key={id} last={isNumber ? Number(id) : undefined} />;
+  if (name === "governance") return <Governance />;
+  if (name === "history") return <AssetHistory key={id} subject={isHash ? (id as Hex) : undefined} />;
+  if (name === "block" && (isNumber || isHash)) return <BlockView key={id} id={id} />;
+  if (name === "transaction" && isHash) return <TransactionView key={id} hash={id as Hex} />;
+  if (name === "thing" && isHash) return <ThingView key={id} id={id as Hex} />;
+  if (name === "request" && isNumber) return <RequestView key={id} id={BigInt(id)} />;
+  if (name === "trigger" && isNumber) return <TriggerView key={id} id={BigInt(id)} />;
+  if (name === "account" && /^0x[0-9a-f]{40}$/i.test(id)) return <AccountView key={id} address={id as Hex} />;
+  return <><h1>Page not found</h1><Empty>Use the search field to find a thing, block, account or transaction.</Empty></>;
+}
+
+function App() {
+  const route = useRoute();
+  const main = useRef<HTMLElement>(null);
+  const isFirst = useRef(true);
+  const { status, rpcError, offlineSince } = useLive();
+  const section = SECTIONS.find(([, , views]) => views.includes(route[0] ?? ""));
+  useEffect(() => {
+    document.title = [route[1] && route.slice(0, 2).join(" "), section?.[0], "Pervade"].filter(Boolean).join(" – ");
+    // On navigation, scroll to the top and move the focus there for screen readers.
+    if (!isFirst.current) {
+      scrollTo(0, 0);
+      main.current?.focus({ preventScroll: true });
+    }
+    isFirst.current = false;
+  }, [route.join("/")]);
+  return (
+    <>
+      <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); main.current?.focus(); }}>Skip to content</a>
+      <header class="top">
+        <a class="brand" href="#/"><img src="icon.svg" alt="" width="26" height="26" />Pervade</a>
+        <Search />
+        <NetworkStatus />
+      </header>
+      <nav class="sections" aria-label="Sections">
+        {SECTIONS.map(([name, href, , icon]) => (
+          <a key={name} href={href} aria-current={section?.[0] === name ? "page" : undefined}>
+            <svg viewBox="0 0 24 24" aria-hidden="true"><path d={icon} /></svg>
+            {name}
+          </a>
+        ))}
+      </nav>
+      <main ref={main} id="main" tabIndex={-1}>
+        <StatusBanner />
+        {(status || rpcError || offlineSince) && <ErrorBoundary key={route.join("/")}>{view(route)}</ErrorBoundary>}
+      </main>
+    </>
+  );
+}
+
+/** Contains rendering errors, so that unexpected on-chain data breaks only the current view. */
+function ErrorBoundary({ children }: { children: ComponentChildren }) {
+  const [error] = useErrorBoundary();
+  return error ? <ErrorMessage error={error as Error} /> : <>{children}</>;
+}
+
+function NetworkStatus() {
+  const { status, offlineSince } = useLive();
+  if (!status) return null;
+  const { chainId, cluster, lag } = status;
+  const role = cluster ? `${cluster.role}, ${count(cluster.peers.length)} peers` : "development node";
+  return (
+    <p class="network">
+      <span class={offlineSince ? "dot bad" : "dot"} />
+      Chain {Number(chainId)} <small>{offlineSince ? "disconnected" : Number(lag) > 3 ? `${count(lag)} blocks behind` : role}</small>
+    </p>
+  );
+}
+
+function StatusBanner() {
+  const { status, offlineSince, rpcError } = useLive();
+  if (offlineSince) return <p class="problem" role="alert">The node stopped responding <RelativeTime ms={offlineSince} />. The data shown may be out of date. The explorer reconnects automatically.</p>;
+  if (rpcError) return <ErrorMessage error={rpcError} />;
+  const stall = status?.cluster?.stall;
+  if (!stall) return null;
+  return (
+    <p class="problem" role="alert">
+      Consensus is stalled at block {count(stall.height)}.
+      {stall.missing.length > 0 && <> Missing validators: {stall.missing.map((account) => <span key={account}><Account address={account} /> </span>)}</>}
+    </p>
+  );
+}
+
+startPolling();
+render(<App />, document.body);

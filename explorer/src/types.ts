@@ -1,0 +1,186 @@
+/** The types of JSON-RPC results. Quantities are hex strings. See docs/reference/json-rpc.md. */
+export type Hex = `0x${string}`;
+
+export interface Peer {
+  peerId: string;
+  address: string;
+  head: number;
+  pingMs?: number;
+}
+
+export interface Cluster {
+  role: string;
+  validator?: Hex;
+  height: number;
+  round: number;
+  step: string;
+  missedBlocks: number;
+  clockSkewMs?: number;
+  /** The stalled height and the missing validators, if no block has been decided for a long time. */
+  stall?: { height: number; missing: Hex[] };
+  /** The proposers with missed slots or clock skew. */
+  proposers: { address: Hex; missedSlots: number; clockSkewMs?: number }[];
+  peers: Peer[];
+}
+
+export interface NodeStatus {
+  clientVersion: string;
+  chainId: Hex;
+  genesisHash: Hex;
+  number: Hex;
+  hash: Hex;
+  timestamp: Hex;
+  lag: Hex;
+  validators: number;
+  cluster?: Cluster;
+}
+
+export interface Validator {
+  account: Hex;
+  publicKey: Hex;
+  power: number | Hex;
+}
+
+export interface CertifiedHeader {
+  number: Hex;
+  hash: Hex;
+  header: Hex;
+  certificate: Hex | null;
+}
+
+export interface GatewayStatus {
+  account: Hex;
+  balance: Hex;
+  openRequests: number;
+  attempts: number;
+  subscriptions: number;
+  messages: number;
+  unfunded: boolean;
+  problem: string;
+  failures: { requestId: Hex; attempt: number; code: number; reason: string }[];
+}
+
+export interface Observation {
+  subject: Hex;
+  property: Hex;
+  iri: string | null;
+  kind: "number" | "text" | "bool" | "bytes" | "position";
+  value: unknown;
+  unit: string;
+  number: Hex;
+  exponent: number;
+  data: Hex;
+  timeMs: Hex;
+}
+
+/** An observation with its provenance. */
+export interface ObservationEntry {
+  blockNumber: Hex;
+  blockHash: Hex;
+  blockTimestamp: Hex;
+  transactionHash: Hex;
+  transactionIndex: Hex;
+  from: Hex;
+  to: Hex | null;
+  origin: "observed" | "event" | "call" | "translation";
+  source: Hex;
+  /** The strength of the proof that the observation came from the thing. */
+  trustLevel?: "none" | "gateway" | "quorum" | "device";
+  gateway?: Hex;
+  mappingId: Hex;
+  observation: Observation;
+  log?: { address: Hex; topics: Hex[]; data: Hex; logIndex: Hex };
+}
+
+export interface ObservationPage {
+  fromBlock: Hex;
+  toBlock: Hex;
+  observations: ObservationEntry[];
+  next: Hex | null;
+}
+
+export interface ThingRecord {
+  thing: Hex;
+  id: string;
+  owner: Hex;
+  generation: Hex;
+  keyType: string;
+  key: Hex;
+  description: string;
+  gateways: Hex[];
+}
+
+export interface ThingSummary {
+  thing: Hex;
+  id: string;
+  title: string | null;
+  owner: Hex;
+  latest: ObservationEntry | null;
+}
+
+export interface RequestRecord {
+  requestId: Hex;
+  requester: Hex;
+  thing: Hex;
+  operation: "readProperty" | "writeProperty" | "invokeAction";
+  affordance: string;
+  input: Hex;
+  mappingId: Hex;
+  aggregation: string;
+  created: Hex;
+  deadline: Hex;
+  maxAttempts: number;
+  status: string;
+  code: number;
+  resultHash: Hex;
+  gateways: Hex[];
+}
+
+export interface Log {
+  address: Hex;
+  topics: Hex[];
+  data: Hex;
+  blockNumber: Hex;
+  blockTimestamp: Hex;
+  transactionHash: Hex;
+  transactionIndex: Hex;
+  logIndex: Hex;
+}
+
+export interface Transaction {
+  hash: Hex;
+  blockNumber: Hex | null;
+  transactionIndex: Hex | null;
+  from: Hex;
+  to: Hex | null;
+  input: Hex;
+  value: Hex;
+  nonce: Hex;
+  gas: Hex;
+  type: Hex;
+}
+
+export interface Receipt {
+  status: Hex;
+  gasUsed: Hex;
+  effectiveGasPrice: Hex;
+  contractAddress: Hex | null;
+  blockNumber: Hex;
+  logs: Log[];
+}
+
+export interface Block {
+  number: Hex;
+  hash: Hex;
+  parentHash: Hex;
+  miner: Hex;
+  timestamp: Hex;
+  gasUsed: Hex;
+  gasLimit: Hex;
+  baseFeePerGas?: Hex;
+  stateRoot: Hex;
+  extraData: Hex;
+  size: Hex;
+  /** The transaction hashes. */
+  transactions: Hex[];
+}

@@ -1,0 +1,143 @@
+/**
+ * Verifies the node's responses in the browser, as a light client does.
+ *
+ *   genesis hash ─► first validator set ─► certificates members the blocks where the set changes ─► set members a height
+ *                                                                                                │
+ *   log ◄─ receipt ◄─ trie nodes ◄─ receipts root ◄─ header ◄─ hash ◄─ signatures members more than two thirds members it
+ *
+ * Verification trusts the genesis hash and assumes that less than one third of the voting power of each validator set
+ * is faulty.
+ */
+import { createMPT, verifyMPTWithMerkleProof } from "@ethereumjs/mpt";
+import { bytesToHex, concatHex, fromRlp, hexToBytes, keccak256, numberToHex, recoverAddress, stringToHex } from "viem/utils";
+import { addressOfKey, readCertificate, readHeader } from "./blocks";
+import { SEMANTICS, decodeLog } from "./chain";
+import { observed, signed } from "./format";
+import { cached } from "./live";
+import { call } from "./rpc";
+import type { CertifiedHeader, Hex, Log, ObservationEntry, Validator } from "./types";
+import { fromEvent } from "./describe/logs";
+
+export interface Chain {
+  chainId: number;
+  genesisHash: Hex;
+}
+
+export interface Verification {
+  /** The accounts of the validators with a valid signature. `validators` is the size of the set. */
+  signers: Hex[];
+  validators: number;
+}
+
+interface ReceiptProof {
+  header: Hex;
+  key: Hex;
+  receipt: Hex;
+  proof: Hex[];
+}
+
+interface ValidatorChange extends CertifiedHeader {
+  nextValidators: Validator[];
+}
+
+function fail(reason: string): never {
+  throw new Error(`Proof verification failed: ${reason}.`);
+}
+
+const byAccount = (left: Validator, right: Validator): number => (BigInt(left.account) < BigInt(right.account) ? -1 : 1);
+
+/** Returns the hash of a validator set as it appears in headers. See docs/reference/protocol.md. */
+export function validatorSetHash(validators: Validator[]): Hex {
+  const members = [...validators].sort(byAccount).map(({ account, publicKey, power }) => concatHex([account, publicKey, numberToHex(BigInt(power), { size: 8 })]));
+  return keccak256(concatHex(["0x01", numberToHex(members.length, { size: 4 }), ...members]));
+}
+
+/** Verifies that more than two thirds of the voting power signed the header, and returns the signers. */
+async function verifyCertificate({ header, certificate }: CertifiedHeader, validators: Validator[], { chainId, genesisHash }: Chain): Promise<Verification> {
+  if (!certificate) fail("the node has no commit certificate for the block");
+  const { height, round, blockHash, signatures } = readCertificate(certificate);
+  if (blockHash !== keccak256(header) || height !== BigInt(readHeader(header).number)) fail("the certificate belongs to a different block");
+  const tag = stringToHex("pervade:vote:v1", { size: 16 });
+  const context = [numberToHex(chainId, { size: 8 }), genesisHash, numberToHex(height, { size: 8 }), numberToHex(round, { size: 4 })];
+  const hash = keccak256(concatHex([tag, ...context, "0x02", blockHash]));
+  const signed = new Set(await Promise.all(signatures.map(async ({ signature }) => (await recoverAddress({ hash, signature })).toLowerCase())));
+  const signers = validators.filter(({ publicKey }) => signed.has(addressOfKey(publicKey).toLowerCase()));
+  const power = (members: Validator[]) => members.reduce((sum, validator) => sum + BigInt(validator.power), 0n);
+  if (3n * power(signers) <= 2n * power(validators)) fail("the block was not signed by a quorum of validators");
+  return { signers: signers.map(({ account }) => account), validators: validators.length };
+}
+
+/** The maximum number of validator set changes that the node returns per call. */
+const CHANGES_MAX = 256;
+
+/** Returns the validator set of a height by verifying every set change since genesis. */
+async function validatorSetAt(height: number, chain: Chain): Promise<Validator[]> {
+  const [genesis, first] = await Promise.all([
+    call<CertifiedHeader>("pervade_getCommitCertificate", ["0x0"]),
+    call<{ validators: Validator[] }>("pervade_getValidators", ["0x1"]).catch(() => call<{ validators: Validator[] }>("pervade_getValidators", ["0x0"])),
+  ]);
+  if (keccak256(genesis.header) !== chain.genesisHash) fail("the genesis block belongs to a different chain");
+  let validators = first.validators;
+  if (validatorSetHash(validators) !== readHeader(genesis.header).extraData) fail("the initial validator set does not match the genesis block");
+  for (let from = 1; from < height; ) {
+    const changes = await call<ValidatorChange[]>("pervade_getValidatorChanges", [numberToHex(from), numberToHex(height - 1)]);
+    for (const change of changes) {
+      await verifyCertificate(change, validators, chain);
+      if (validatorSetHash(change.nextValidators) !== readHeader(change.header).extraData) fail("a validator set change does not match its block header");
+      validators = change.nextValidators;
+      from = Number(change.number) + 1;
+    }
+    if (changes.length < CHANGES_MAX) break;
+  }
+  return validators;
+}
+
+/** Verifies a block header against its commit certificate. */
+export function verifyBlock(number: number, chain: Chain): Promise<Verification & { header: Hex }> {
+  return cached(`verified ${chain.genesisHash} ${number}`, async () => {
+    const certified = await call<CertifiedHeader>("pervade_getCommitCertificate", [numberToHex(number)]);
+    const verified = await verifyCertificate(certified, await validatorSetAt(number, chain), chain);
+    return { ...verified, header: certified.header };
+  });
+}
+
+/** Verifies that the log behind an observation is included in a finalized block. */
+export async function verifyObservation(entry: ObservationEntry, chain: Chain): Promise<Verification> {
+  const { log } = entry;
+  if (!log) fail("the observation comes from a call, and only logs can be verified");
+  const [block, claimed] = await Promise.all([
+    verifyBlock(Number(entry.blockNumber), chain),
+    cached(`receipt ${entry.transactionHash}`, () => call<ReceiptProof>("pervade_getReceiptProof", [entry.transactionHash])),
+  ]);
+  const trie = await createMPT({ useKeyHashing: false });
+  const root = hexToBytes(readHeader(block.header).receiptsRoot);
+  const leaf = await verifyMPTWithMerkleProof(trie, root, hexToBytes(claimed.key), claimed.proof.map((node) => hexToBytes(node)));
+  if (!leaf) fail("the receipt is not in the block");
+  const receipt = bytesToHex(leaf);
+  // A typed receipt (EIP-2718) has a type byte before its RLP list.
+  const [, , , logs] = fromRlp(Number.parseInt(receipt.slice(2, 4), 16) < 0x80 ? `0x${receipt.slice(4)}` : receipt, "hex") as [Hex, Hex, Hex, [Hex, Hex[], Hex][]];
+  const isIncluded = logs.some(([address, topics, data]) => address === log.address.toLowerCase() && topics.join() === log.topics.join() && data === log.data);
+  if (!isIncluded) fail("the receipt does not contain the log");
+  const { iri, property } = entry.observation;
+  if (iri !== null && keccak256(stringToHex(iri)) !== property) fail("the property IRI does not match its hash");
+  if (isObserved(entry)) verifyDecodedValue(entry, log);
+  else if (BigInt(entry.source) !== BigInt(log.address)) fail("the log was emitted by a different contract");
+  return block;
+}
+
+/**
+ * Returns whether the log contains the decoded value itself. The node decodes all other logs with a mapping, and that
+ * step is not verified.
+ */
+export const isObserved = ({ log }: ObservationEntry): boolean => log?.address.toLowerCase() === SEMANTICS;
+
+/** Verifies that the observation reported by the node matches the `Observed` log. */
+function verifyDecodedValue({ source, observation }: ObservationEntry, log: Pick<Log, "address" | "topics" | "data">): void {
+  const args = decodeLog(log)?.args;
+  const { subject, property, unit, exponent, data, number, timeMs } = observation;
+  const reported = [source, subject, property, unit, exponent, data, signed(number), BigInt(timeMs)].join();
+  const { observation: logged } = args ?? {};
+  const verified = logged && [args?.source, logged.subject, logged.property, logged.unit, logged.exponent, logged.data, logged.number, logged.timeMs].join();
+  // Also compare the formatted values, which depend on the `kind` and `value` fields that the node reported.
+  if (reported !== verified || observed(observation) !== observed(fromEvent(logged))) fail("the value does not match the log");
+}

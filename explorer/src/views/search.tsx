@@ -1,0 +1,87 @@
+/** The search field, which accepts a block number, an address, a hash or a thing ID. */
+import { keccak256, stringToHex } from "viem/utils";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { head } from "../live";
+import { call } from "../rpc";
+import { go, link } from "../router";
+import type { Hex, ObservationPage } from "../types";
+
+/** Returns the link to the view that matches the search text, or `undefined` if nothing matches. */
+export async function find(text: string): Promise<string | undefined> {
+  const term = text.trim();
+  const number = term.replace(/[\s,.’']/g, "");
+  // A number above the latest block may be a product code, so it is searched as an ID.
+  if (/^\d+$/.test(number) && BigInt(number) <= BigInt(head())) return link("block", number);
+  if (/^0x[0-9a-f]{40}$/i.test(term)) return link("account", term.toLowerCase());
+  if (/^0x[0-9a-f]{64}$/i.test(term)) return byHash(term.toLowerCase() as Hex);
+  if (!term) return undefined;
+  const thing = keccak256(stringToHex(term));
+  if (await call("pervade_getThing", [thing])) return link("thing", thing);
+  const subject = await call<ObservationPage>("pervade_getAssetHistory", [thing, { limit: "0x1" }]);
+  if (subject.observations.length > 0) return link("history", thing);
+  const { things } = await call<{ things: { thing: Hex }[] }>("pervade_getThings", [{ text: term, limit: "0x2" }]);
+  if (things.length === 0) return undefined;
+  return things[0] && things.length === 1 ? link("thing", things[0].thing) : link("things", term);
+}
+
+async function byHash(hash: Hex): Promise<string | undefined> {
+  const [transaction, block, thing, history] = await Promise.all([
+    call("eth_getTransactionByHash", [hash]),
+    call("eth_getBlockByHash", [hash, false]),
+    call("pervade_getThing", [hash]),
+    call<ObservationPage>("pervade_getAssetHistory", [hash, { limit: "0x1" }]),
+  ]);
+  if (transaction) return link("transaction", hash);
+  if (block) return link("block", hash);
+  if (thing) return link("thing", hash);
+  return history.observations.length > 0 ? link("history", hash) : undefined;
+}
+
+export function Search() {
+  const [text, setText] = useState("");
+  const [failure, setFailure] = useState("");
+  const field = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    const listener = (event: KeyboardEvent) => {
+      const isTyping = event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement;
+      if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+      event.preventDefault();
+      field.current?.focus();
+    };
+    addEventListener("keydown", listener);
+    return () => removeEventListener("keydown", listener);
+  }, []);
+  const submit = async (event: Event) => {
+    event.preventDefault();
+    try {
+      const address = await find(text);
+      if (!address) return setFailure("No results. Enter a block number, an address, a hash or a thing ID.");
+      setFailure("");
+      setText("");
+      field.current?.blur();
+      go(address);
+    } catch (error) {
+      setFailure((error as Error).message);
+    }
+  };
+  return (
+    <form class="search" role="search" onSubmit={submit}>
+      <input
+        ref={field}
+        type="search"
+        value={text}
+        onInput={(event) => {
+          setText(event.currentTarget.value);
+          setFailure("");
+        }}
+        placeholder="Thing, block, address, hash"
+        aria-label="Search (shortcut: /)"
+        aria-describedby="search-failure"
+        spellcheck={false}
+        autocomplete="off"
+        enterKeyHint="search"
+      />
+      <p id="search-failure" class="problem" role="alert" hidden={!failure}>{failure}</p>
+    </form>
+  );
+}

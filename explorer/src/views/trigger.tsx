@@ -1,0 +1,108 @@
+/** The trigger list and the trigger view, which displays a trigger's condition and firings. */
+import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
+import { count, ether, plural, span } from "../format";
+import { newestLogs } from "../queries";
+import { useQuery } from "../live";
+import { NodeError } from "../rpc";
+import { Empty, DetailList, Panel, QueryView, Badge, RelativeTime } from "../components/layout";
+import { Account, TransactionHash, TriggerNumber } from "../components/names";
+import type { Hex, Log } from "../types";
+import { type Trigger, condition } from "../describe/triggers";
+
+const trigger = (id: bigint): Promise<Trigger> => readPrecompile<Trigger>(THINGS, "triggerOf", [id]);
+
+export function TriggerView({ id }: { id: bigint }) {
+  const query = useQuery(
+    `trigger ${id}`,
+    async () => {
+      const events = ["TriggerCreated", "Triggered", "TriggerSuspended", "TriggerDeleted"].map((event) => topic(THINGS, event));
+      const [found, { logs }] = await Promise.all([
+        trigger(id).catch((error: Error) => {
+          // The precompile reverts if the trigger does not exist.
+          if (error instanceof NodeError && error.code === 3) return null;
+          throw error;
+        }),
+        newestLogs({ address: THINGS, topics: [events, `0x${id.toString(16).padStart(64, "0")}`] }, 20),
+      ]);
+      return { found, logs };
+    },
+    true,
+  );
+  return (
+    <>
+      <h1>Trigger {count(id)}</h1>
+      <QueryView query={query}>
+        {({ found, logs }) => (found ? <Details trigger={found} logs={logs} /> : <Empty>Trigger {count(id)} does not exist.</Empty>)}
+      </QueryView>
+    </>
+  );
+}
+
+function Details({ trigger: [owner, terms, firings, isSuspended], logs }: { trigger: Trigger; logs: Log[] }) {
+  return (
+    <>
+      <p class="lead">
+        Calls <Account address={owner} /> {condition(terms)}. {isSuspended ? <Badge tone="bad">suspended</Badge> : <Badge tone="good">active</Badge>}
+      </p>
+      {isSuspended && <p class="problem">The owner has insufficient funds. To resume the trigger, call <code>fund</code> and then <code>resumeTrigger</code> on the Things precompile.</p>}
+      <Panel title="Firings">
+        <ol class="timeline">{logs.map((log) => <TimelineItem key={log.transactionHash + log.logIndex} log={log} />)}</ol>
+      </Panel>
+      <Panel title="Details">
+        <DetailList
+          items={[
+            ["Fired", `${plural(firings, "time")}${terms.maxFirings ? ` of ${count(terms.maxFirings)}` : ""}`],
+            ["Maximum observation age", terms.maxAge > 0n && span(Number(terms.maxAge))],
+            ["Minimum interval", terms.kind !== 1 && terms.interval > 0n && span(Number(terms.interval))],
+            ["Action", `${terms.action} with up to ${count(terms.actionGas)} gas at ${ether(terms.maxFeePerGas)}`],
+          ]}
+        />
+      </Panel>
+    </>
+  );
+}
+
+function TimelineItem({ log }: { log: Log }) {
+  const { name, args } = decodeLog(log) ?? { name: "", args: {} };
+  const isBad = name === "TriggerSuspended" || args.succeeded === false;
+  const title = { TriggerCreated: "Created", Triggered: args.succeeded ? "Fired" : "Fired, but the action failed", TriggerSuspended: "Suspended: insufficient funds", TriggerDeleted: "Deleted" }[name];
+  return (
+    <li class={isBad ? "bad" : ""}>
+      <strong>{title}</strong>
+      <span class="timestamp"><RelativeTime ms={Number(log.blockTimestamp) * 1000} /></span>
+      <p><TransactionHash hash={log.transactionHash} /></p>
+    </li>
+  );
+}
+
+/** Lists the most recently created triggers. */
+export function Triggers() {
+  const query = useQuery(
+    "newest triggers",
+    async () => {
+      const { logs } = await newestLogs({ address: THINGS, topics: [topic(THINGS, "TriggerCreated")] }, 25);
+      const ids = logs.map(({ topics }) => BigInt(topics[1] ?? 0));
+      const found = await Promise.all(ids.map((id) => trigger(id).catch(() => undefined)));
+      return ids.flatMap((id, index) => (found[index] ? [{ id, trigger: found[index] }] : []));
+    },
+    true,
+  );
+  return (
+    <Panel title="Triggers">
+      <QueryView query={query}>
+        {(triggers) => (triggers.length === 0 ? <Empty>No triggers yet.</Empty> : <TriggerRows triggers={triggers} />)}
+      </QueryView>
+    </Panel>
+  );
+}
+
+export const TriggerRows = ({ triggers }: { triggers: { id: bigint; trigger: Trigger }[] }) => (
+  <ul class="rows">
+    {triggers.map(({ id, trigger: [owner, terms, firings, isSuspended] }) => (
+      <li key={id}>
+        <span><TriggerNumber id={id} /> of <Account address={owner as Hex} />: {condition(terms)}</span>
+        {isSuspended ? <Badge tone="bad">suspended</Badge> : <Badge tone={firings > 0 ? "good" : "plain"}>fired {plural(firings, "time")}</Badge>}
+      </li>
+    ))}
+  </ul>
+);

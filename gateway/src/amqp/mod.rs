@@ -1,0 +1,383 @@
+//! The AMQP 0-9-1 binding, for RabbitMQ and compatible brokers.
+//!
+//! | Operation | Behavior |
+//! |---|---|
+//! | read | Sends a request that expires with the attempt and waits for the reply. |
+//! | write, invoke | Publishes a persistent message and waits for the broker's confirm or, with `amqv:reply`, a reply. |
+//! | observe, subscribe | Consumes a durable queue and acknowledges each message once the subscriber accepts it. |
+//!
+//! Every request carries the idempotency key in `message-id` and `correlation-id`, and the operation in `type`. The
+//! device sends its reply to the `reply-to` queue with the same `correlation-id`.
+//!
+//! A form names either the device's queue or an existing exchange with a routing key. A missing queue is declared as
+//! durable, so that commands are kept while the device is offline.
+mod meter;
+mod stream;
+
+use crate::{
+    error::{Failure, FailureCode},
+    exchange::{BindingContext, Exchange, Response},
+    limits,
+    policy::Admitted,
+    subscription::{
+        AckWindow,
+        Delivery::{First, Redelivered},
+        InboundMessage, SubscriptionSink,
+    },
+    thing::{Operation, Security},
+    transport,
+};
+use async_rs::Runtime;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use lapin::{
+    AsyncTcpStream, BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, Consumer, ErrorKind,
+    message::Delivery,
+    options::{
+        BasicAckOptions, BasicConsumeOptions, BasicNackOptions, BasicPublishOptions, BasicQosOptions,
+        ConfirmSelectOptions, QueueBindOptions, QueueDeclareOptions,
+    },
+    types::{FieldTable, ShortString},
+    uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
+};
+use meter::{MemoryMeter, MessageTooLarge};
+use std::{collections::BTreeMap, convert::Infallible, sync::Mutex};
+use stream::{MeteredStream, SocketlessRuntime, StreamGuard};
+
+/// The maximum frame size. `lapin` allocates a multiple of this as buffers for each connection.
+const FRAME_BYTES_MAX: u32 = 16 * 1024;
+/// The heartbeat interval in seconds.
+const HEARTBEAT_SECONDS: u16 = 30;
+/// The largest message that a subscription reads. A message up to this size that is too large for the chain is
+/// dead-lettered. A larger one is not read at all and blocks the queue until an operator removes it.
+const READ_BYTES_MAX: usize = limits::UNSETTLED_BYTES_MAX / 2;
+/// The delivery mode of messages that survive a broker restart.
+const PERSISTENT: u8 = 2;
+
+/// Executes one read, write or invocation over AMQP.
+///
+/// # Errors
+/// Returns a [`Failure`] with the code to report on chain.
+pub(crate) async fn perform(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+) -> Result<Response, Failure> {
+    let destination = AmqpDestination::from_target(admitted)?;
+    let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
+    let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
+    let mut channel = client.channel().await?;
+    if let AmqpDestination { queue: Some(queue), .. } = &destination {
+        channel = declare(&client, channel, queue).await?;
+    }
+    channel.confirm_select(ConfirmSelectOptions::default()).await.map_err(failure)?;
+    let is_read = exchange.operation == Operation::ReadProperty;
+    let wants_reply = is_read || exchange.form.terms.get("amqv:reply") == Some(&serde_json::Value::Bool(true));
+    let key = short_string(&exchange.key_text())?;
+    let mut properties = BasicProperties::default()
+        .with_message_id(key.clone())
+        .with_correlation_id(key.clone())
+        .with_type(short_string(exchange.operation.name())?)
+        .with_content_type(short_string(&exchange.form.content_type)?);
+    if is_read {
+        // Let the request expire with the attempt, after which the reply is useless.
+        let attempt_ms = context.policy.config().attempt_timeout.as_millis();
+        properties = properties.with_expiration(short_string(&attempt_ms.to_string())?);
+    } else {
+        properties = properties.with_delivery_mode(PERSISTENT);
+    }
+    let mut replies = None;
+    if wants_reply {
+        let (queue, consumer) = reply_queue(&channel).await?;
+        properties = properties.with_reply_to(queue);
+        replies = Some(consumer);
+    }
+    let options = BasicPublishOptions { mandatory: true, ..Default::default() };
+    let (name, routing_key) = destination.exchange_and_key()?;
+    let body = exchange.body.as_deref().unwrap_or_default();
+    let confirm = channel.basic_publish(name, routing_key, options, body, properties).await.map_err(failure)?;
+    let confirmed = async {
+        match confirm.await.map_err(failure)? {
+            Confirmation::Ack(None) => Ok(()),
+            Confirmation::Ack(Some(_)) => {
+                Err(Failure::unreachable("message is unroutable: no queue is bound to the thing's routing key"))
+            }
+            _ => Err(Failure::unreachable("broker did not confirm the message")),
+        }
+    };
+    let Some(mut replies) = replies else {
+        confirmed.await?;
+        return Ok(Response { content_type: None, body: Bytes::new(), is_retained: false });
+    };
+    let replied = async {
+        loop {
+            let delivery = next(&mut replies).await?;
+            meter.release(delivery.data.len());
+            if delivery.properties.correlation_id().as_ref() == Some(&key) {
+                let content_type = content_type(&delivery);
+                return Ok(Response { content_type, body: delivery.data.into(), is_retained: false });
+            }
+        }
+    };
+    // Wait for both concurrently. Replies may arrive first, and backpressure from unread replies would block the
+    // confirm.
+    let ((), response) = tokio::try_join!(confirmed, replied)?;
+    Ok(response)
+}
+
+/// Consumes a queue until the connection fails. If the form names an exchange, a durable queue called `session` is
+/// bound to it.
+///
+/// # Errors
+/// Returns the [`Failure`] that ended the connection.
+pub(crate) async fn run_subscription(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    session: &str,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    let meter = MemoryMeter::new(READ_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+    let opening = async {
+        let destination = AmqpDestination::from_target(admitted)?;
+        let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
+        let channel = client.channel().await?;
+        let (channel, consumer) = consume(&client, channel, &destination, session).await?;
+        Ok::<_, Failure>((client, channel, consumer))
+    };
+    let limit = context.policy.config().attempt_timeout;
+    let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
+    // Dropping the connection or the channel would close it.
+    let (_client, _channel, mut consumer) = opened?;
+    sink.established = true;
+    let sender = sink.sender();
+    let mut window = AckWindow::new();
+    let mut ackers = BTreeMap::new();
+    let mut next_number = 0_u64;
+    let mut waiting: Option<Delivery> = None;
+    loop {
+        tokio::select! {
+            delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
+                let delivery = match delivery {
+                    Err(failure) if failure.code == FailureCode::TooLarge => {
+                        // Retries fail until an operator removes the message, so keep increasing the backoff.
+                        sink.established = false;
+                        return Err(Failure { transient: true, ..failure });
+                    }
+                    other => other?,
+                };
+                if delivery.data.len() > limits::UPLINK_BYTES_MAX {
+                    // The chain cannot accept this message. Dead-letter it to prevent endless redelivery.
+                    let options = BasicNackOptions { requeue: false, ..Default::default() };
+                    delivery.acker.nack(options).await.map_err(failure)?;
+                    meter.release(delivery.data.len());
+                    sink.report_error(Failure { transient: true, ..Failure::too_large_for(limits::UPLINK_BYTES_MAX) });
+                } else {
+                    waiting = Some(delivery);
+                }
+            }
+            permit = sender.reserve(), if waiting.is_some() => {
+                let permit = permit?;
+                if let Some(delivery) = waiting.take() {
+                    let content_type = content_type(&delivery);
+                    let kind = if delivery.redelivered { Redelivered } else { First };
+                    ackers.insert(next_number, delivery.acker);
+                    next_number = next_number.saturating_add(1);
+                    permit.send(Ok(InboundMessage { delivery: kind, ..window.put(delivery.data.into(), content_type) }));
+                }
+            }
+            settlement = window.settled() => {
+                meter.release(settlement.bytes);
+                let Some(acker) = ackers.remove(&settlement.number) else { continue };
+                if settlement.accepted {
+                    acker.ack(BasicAckOptions::default()).await.map_err(failure)?;
+                } else {
+                    let options = BasicNackOptions { requeue: true, ..Default::default() };
+                    acker.nack(options).await.map_err(failure)?;
+                    // Reconnect after a delay, because the broker would otherwise redeliver immediately.
+                    return Err(Failure::unreachable("message was released without acknowledgment; reconnecting"));
+                }
+            }
+        }
+    }
+}
+
+/// The virtual host and the queue or exchange that a form addresses.
+struct AmqpDestination {
+    vhost: String,
+    queue: Option<String>,
+    exchange: String,
+    routing_key: String,
+}
+
+impl AmqpDestination {
+    fn from_target(admitted: &Admitted) -> Result<Self, Failure> {
+        let names = admitted.target().names()?;
+        Ok(match names.as_slice() {
+            [vhost, queue] => Self {
+                vhost: vhost.clone(),
+                queue: Some(queue.clone()),
+                // The default exchange routes a message to the queue whose name equals the routing key.
+                exchange: String::new(),
+                routing_key: queue.clone(),
+            },
+            [vhost, exchange, key] => {
+                Self { vhost: vhost.clone(), queue: None, exchange: exchange.clone(), routing_key: key.clone() }
+            }
+            _ => {
+                return Err(Failure::malformed("an AMQP form must name either a queue or an exchange"));
+            }
+        })
+    }
+
+    fn exchange_and_key(&self) -> Result<(ShortString, ShortString), Failure> {
+        Ok((short_string(&self.exchange)?, short_string(&self.routing_key)?))
+    }
+}
+
+/// An AMQP connection that is closed on drop.
+struct AmqpConnection {
+    connection: Connection,
+    /// Declared after `connection`, so that the connection can still send its close frame when dropped.
+    _guard: StreamGuard,
+}
+
+impl AmqpConnection {
+    async fn open(
+        context: &BindingContext,
+        admitted: &Admitted,
+        exchange: &Exchange,
+        destination: &AmqpDestination,
+        meter: MemoryMeter,
+    ) -> Result<Self, Failure> {
+        let target = admitted.target();
+        let security = &exchange.form.security;
+        let login = context.policy.login(target, security)?;
+        let by_certificate = login.is_none()
+            && target.scheme.has_tls()
+            && context.policy.has_certificate(target)
+            && security.iter().all(|scheme| *scheme == Security::NoSec);
+        let (username, password) = login.unwrap_or_else(|| ("guest".to_owned(), "guest".to_owned()));
+        let uri = AMQPUri {
+            // The underlying stream already handles TLS.
+            scheme: AMQPScheme::AMQP,
+            authority: AMQPAuthority {
+                userinfo: AMQPUserInfo { username, password },
+                host: target.host.to_string(),
+                port: target.port,
+            },
+            vhost: destination.vhost.clone(),
+            query: AMQPQueryString {
+                frame_max: Some(FRAME_BYTES_MAX),
+                heartbeat: Some(HEARTBEAT_SECONDS),
+                auth_mechanism: Some(if by_certificate { SASLMechanism::External } else { SASLMechanism::Plain }),
+                ..Default::default()
+            },
+        };
+        let transport = transport::connect(context, admitted).await?;
+        let (stream, guard) = MeteredStream::new(transport, meter);
+        let stream = Mutex::new(Some(stream));
+        // `lapin` calls this only once because automatic reconnection is disabled.
+        let connect = async move |_: AMQPUri, _: Runtime<SocketlessRuntime>| {
+            let stream = stream.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).take();
+            let not_connected = || lapin::Error::from(std::io::Error::from(std::io::ErrorKind::NotConnected));
+            stream.map(AsyncTcpStream::Plain).ok_or_else(not_connected)
+        };
+        let runtime = Runtime::new(SocketlessRuntime::current());
+        let connection = Connection::connector(uri, runtime, connect, ConnectionProperties::default()).await;
+        Ok(Self { connection: connection.map_err(failure)?, _guard: guard })
+    }
+
+    async fn channel(&self) -> Result<Channel, Failure> {
+        self.connection.create_channel().await.map_err(failure)
+    }
+}
+
+/// Declares `queue` as durable unless it already exists. Returns an open channel.
+async fn declare(client: &AmqpConnection, channel: Channel, queue: &str) -> Result<Channel, Failure> {
+    let name = short_string(queue)?;
+    let passive = QueueDeclareOptions::durable().passive();
+    match channel.queue_declare(name.clone(), passive, FieldTable::default()).await {
+        Ok(_) => Ok(channel),
+        // The broker closes the channel when a passive declaration fails.
+        Err(error) if reply_code(&error) == Some(NOT_FOUND) => {
+            let channel = client.channel().await?;
+            let declared = channel.queue_declare(name, QueueDeclareOptions::durable(), FieldTable::default()).await;
+            declared.map_err(failure)?;
+            Ok(channel)
+        }
+        Err(error) => Err(failure(error)),
+    }
+}
+
+async fn consume(
+    client: &AmqpConnection,
+    channel: Channel,
+    destination: &AmqpDestination,
+    session: &str,
+) -> Result<(Channel, Consumer), Failure> {
+    let queue = destination.queue.as_deref().unwrap_or(session);
+    let channel = declare(client, channel, queue).await?;
+    let name = short_string(queue)?;
+    if destination.queue.is_none() {
+        let (exchange, key) = destination.exchange_and_key()?;
+        let bound = channel.queue_bind(name.clone(), exchange, key, QueueBindOptions::default(), FieldTable::default());
+        bound.await.map_err(failure)?;
+    }
+    let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
+    channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
+    let options = BasicConsumeOptions::default();
+    let consumer =
+        channel.basic_consume(name, short_string("")?, options, FieldTable::default()).await.map_err(failure)?;
+    Ok((channel, consumer))
+}
+
+/// Declares an exclusive reply queue that is deleted when the connection closes.
+async fn reply_queue(channel: &Channel) -> Result<(ShortString, Consumer), Failure> {
+    let options = QueueDeclareOptions::exclusive().auto_delete();
+    let queue = channel.queue_declare(short_string("")?, options, FieldTable::default()).await.map_err(failure)?;
+    let options = BasicConsumeOptions { no_ack: true, exclusive: true, ..Default::default() };
+    let name = queue.name().clone();
+    let consumer = channel.basic_consume(name.clone(), short_string("")?, options, FieldTable::default()).await;
+    Ok((name, consumer.map_err(failure)?))
+}
+
+async fn next(consumer: &mut Consumer) -> Result<Delivery, Failure> {
+    match consumer.next().await {
+        Some(delivery) => delivery.map_err(failure),
+        None => Err(Failure::unreachable("broker canceled the consumer")),
+    }
+}
+
+fn content_type(delivery: &Delivery) -> Option<String> {
+    delivery.properties.content_type().as_ref().map(|kind| kind.as_str().to_owned())
+}
+
+fn short_string(text: &str) -> Result<ShortString, Failure> {
+    ShortString::try_new(text).map_err(|_| Failure::malformed("AMQP name exceeds 255 bytes"))
+}
+
+/// The reply codes (AMQP 0-9-1, section 1.2) that indicate a broker shutdown or exhausted resources.
+const TRANSIENT_CODES: [u16; 4] = [311, 320, 506, 541];
+const NOT_FOUND: u16 = 404;
+
+/// Returns the broker's reply code if `error` is a protocol error.
+fn reply_code(error: &lapin::Error) -> Option<u16> {
+    match error.kind() {
+        ErrorKind::ProtocolError(reply) => Some(reply.get_id()),
+        _ => None,
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "passed to map_err")]
+fn failure(error: lapin::Error) -> Failure {
+    match error.kind() {
+        ErrorKind::ProtocolError(reply) if !TRANSIENT_CODES.contains(&reply.get_id()) => {
+            Failure::rejected(format!("broker rejected the request: {reply}"))
+        }
+        ErrorKind::IOError(io) if io.get_ref().is_some_and(|inner| inner.is::<MessageTooLarge>()) => {
+            Failure::new(FailureCode::TooLarge, io.to_string())
+        }
+        _ => Failure::unreachable(error.to_string()),
+    }
+}

@@ -1,0 +1,156 @@
+//! The CoAP binding over UDP (RFC 7252), with observation (RFC 7641) and block-wise transfer (RFC 7959).
+//!
+//! Requests are confirmable and are retransmitted with exponential backoff until acknowledged. Each exchange uses its
+//! own socket, connected to the admitted address, so datagrams from other hosts are ignored.
+mod message;
+mod observation;
+mod socket;
+
+use crate::{
+    error::{Failure, FailureCode},
+    exchange::{Exchange, Response},
+    limits,
+    policy::Admitted,
+    thing::Operation,
+};
+use coap_lite::{CoapOption, MessageClass, Packet, RequestType, ResponseType};
+use message::{BlockOption, content_format, request, response_content_type};
+pub(crate) use observation::run_subscription;
+use serde_json::Value;
+use socket::CoapSocket;
+
+/// The payload size of outgoing blocks. It fits into an IPv6 datagram together with the options.
+const BLOCK_BYTES: usize = 1_024;
+/// The maximum number of blocks in a body, enough for the largest response in 64-byte blocks.
+const BLOCKS_MAX: usize = limits::RESPONSE_BYTES_MAX / 64;
+
+/// Executes one read, write or invocation over CoAP.
+///
+/// # Errors
+/// Returns a [`Failure`] with the code to report on chain.
+pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
+    let method = method(exchange)?;
+    let mut socket = CoapSocket::connect(admitted.address()).await?;
+    let mut template = request(admitted.target(), method)?;
+    // An explicit Content-Format number in the form takes precedence, because the media type may not be in the table.
+    let named = |term: &str| exchange.form.terms.get(term).and_then(Value::as_u64).and_then(|n| n.try_into().ok());
+    let wanted = named("cov:accept")
+        .or_else(|| content_format(&exchange.form.response_type).filter(|_| exchange.form.has_response_type));
+    if let Some(format) = wanted {
+        template.add_option(CoapOption::Accept, message::uint(format));
+    }
+    // CoAP has no option for an idempotency key, so the key goes into the body.
+    let body = exchange.body_with_key();
+    if body.is_some()
+        && let Some(format) = named("cov:contentFormat").or_else(|| content_format(&exchange.form.content_type))
+    {
+        template.add_option(CoapOption::ContentFormat, message::uint(format));
+    }
+    let body = body.unwrap_or_default();
+    let mut response = send_body(&mut socket, &template, body.clone()).await?;
+    // Constrained devices may not support content negotiation. After 4.02 (Bad Option) or 4.06 (Not Acceptable), retry
+    // without Accept.
+    if wanted.is_some() && matches!(u8::from(response.header.code), 0x82 | 0x86) {
+        template.clear_option(CoapOption::Accept);
+        response = send_body(&mut socket, &template, body).await?;
+    }
+    receive_body(&mut socket, &template, response, limits::RESPONSE_BYTES_MAX).await
+}
+
+fn method(exchange: &Exchange) -> Result<RequestType, Failure> {
+    let named = exchange.form.term("cov:method").or_else(|| exchange.form.term("cov:methodName"));
+    Ok(match (named, exchange.operation) {
+        (Some("GET"), _) | (None, Operation::ReadProperty) => RequestType::Get,
+        (Some("PUT"), _) | (None, Operation::WriteProperty) => RequestType::Put,
+        (Some("POST"), _) | (None, Operation::InvokeAction) => RequestType::Post,
+        (Some("DELETE"), _) => RequestType::Delete,
+        (Some(other), _) => return Err(Failure::unsupported(format!("unsupported CoAP method {other}"))),
+        (None, Operation::ObserveProperty | Operation::SubscribeEvent) => {
+            return Err(Failure::unsupported("this operation requires a subscription"));
+        }
+    })
+}
+
+/// Sends a body, block-wise if it is large, and returns the response to the last block.
+async fn send_body(socket: &mut CoapSocket, template: &Packet, body: Vec<u8>) -> Result<Packet, Failure> {
+    if body.len() <= BLOCK_BYTES {
+        let mut packet = template.clone();
+        packet.payload = body;
+        return socket.exchange(packet).await;
+    }
+    let (mut size, mut sent) = (BLOCK_BYTES, 0_usize);
+    loop {
+        let end = sent.saturating_add(size).min(body.len());
+        let block = BlockOption { number: sent / size, more: end < body.len(), size };
+        let mut packet = template.clone();
+        packet.payload = body.get(sent..end).unwrap_or_default().to_vec();
+        packet.add_option(CoapOption::Block1, block.encode());
+        let response = socket.exchange(packet).await?;
+        if response.header.code != MessageClass::Response(ResponseType::Continue) || !block.more {
+            return Ok(response);
+        }
+        // The device may request smaller blocks, but not larger ones.
+        let wanted = BlockOption::from_packet(&response, CoapOption::Block1).map_or(size, |block| block.size);
+        size = wanted.min(size);
+        sent = end;
+    }
+}
+
+/// Returns the complete body of a response, fetching any remaining blocks.
+async fn receive_body(
+    socket: &mut CoapSocket,
+    template: &Packet,
+    first: Packet,
+    bytes_max: usize,
+) -> Result<Response, Failure> {
+    check_code(&first)?;
+    let content_type = response_content_type(&first);
+    let tag = first.get_first_option(CoapOption::ETag).cloned();
+    let mut block = BlockOption::from_packet(&first, CoapOption::Block2);
+    if block.as_ref().is_some_and(|block| block.number != 0) {
+        return Err(Failure::malformed("response does not start with block 0"));
+    }
+    let mut body = first.payload;
+    let mut blocks = 1_usize;
+    while let Some(last) = block.filter(|block| block.more) {
+        if body.len() > bytes_max || blocks >= BLOCKS_MAX {
+            return Err(Failure::too_large_for(bytes_max));
+        }
+        let mut packet = template.clone();
+        packet.clear_option(CoapOption::ContentFormat);
+        let wanted = BlockOption { number: body.len() / last.size, more: false, size: last.size };
+        if wanted.number.saturating_mul(last.size) != body.len() {
+            return Err(Failure::malformed("response block is shorter than its declared size"));
+        }
+        packet.add_option(CoapOption::Block2, wanted.encode());
+        let next = socket.exchange(packet).await?;
+        check_code(&next)?;
+        if next.get_first_option(CoapOption::ETag) != tag.as_ref() {
+            let changed = Failure::malformed("resource changed during the block-wise transfer");
+            return Err(Failure { transient: true, ..changed });
+        }
+        block = BlockOption::from_packet(&next, CoapOption::Block2);
+        if block.as_ref().is_none_or(|block| block.number.saturating_mul(block.size) != body.len()) {
+            return Err(Failure::malformed("received a different block than requested"));
+        }
+        body.extend_from_slice(&next.payload);
+        blocks = blocks.saturating_add(1);
+    }
+    if body.len() > bytes_max {
+        return Err(Failure::too_large_for(bytes_max));
+    }
+    Ok(Response { content_type, body: body.into(), is_retained: false })
+}
+
+fn check_code(response: &Packet) -> Result<(), Failure> {
+    let code = u8::from(response.header.code);
+    let reason = format!("device responded with CoAP {}.{:02}", code >> 5, code & 0x1f);
+    match code {
+        0x41..=0x5f => Ok(()),
+        // 5.02, 5.03 and 5.04 indicate a temporary upstream failure.
+        0xa2 | 0xa3 => Err(Failure { code: FailureCode::Unreachable, reason, transient: true }),
+        0xa4 => Err(Failure { code: FailureCode::Timeout, reason, transient: true }),
+        0x80.. => Err(Failure::new(FailureCode::RejectedByThing, reason)),
+        _ => Err(Failure::malformed(reason)),
+    }
+}

@@ -1,0 +1,258 @@
+//! The HTTP and HTTPS binding, following the W3C WoT HTTP binding template.
+//!
+//! Each request uses a new connection to the address that the policy approved. Redirects, proxies, cookies and
+//! compression are not supported. The number of bytes read is limited, including headers and informational (1xx)
+//! responses.
+mod long_poll;
+
+use crate::{
+    config::{Credential, Secret},
+    error::{Failure, FailureCode, innermost},
+    exchange::{BindingContext, Exchange, Response},
+    limits,
+    policy::{Admitted, Policy, no_credential},
+    subscription::SubscriptionSink,
+    target::TargetHost,
+    thing::{KeyLocation, Operation, Security},
+    transport,
+};
+use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
+use bytes::Bytes;
+use futures_util::future::{Either, select};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::{
+    HeaderMap, Method, Request, StatusCode,
+    client::conn::http1::{SendRequest, handshake},
+    header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue},
+};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use std::{convert::Infallible, net::IpAddr, pin::pin};
+use tokio::io::AsyncReadExt;
+use url::form_urlencoded;
+
+/// Executes one read, write or invocation over HTTP.
+///
+/// # Errors
+/// Returns a [`Failure`] with the code to report on chain.
+pub(crate) async fn perform(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+) -> Result<Response, Failure> {
+    let request = request(&context.policy, admitted, exchange)?;
+    let (reader, writer) = tokio::io::split(transport::connect(context, admitted).await?);
+    let counted = tokio::io::join(reader.take(limits::HTTP_BYTES_MAX), writer);
+    let (sender, connection) = handshake(TokioIo::new(counted)).await.map_err(|error| failure(&error))?;
+    match select(pin!(send(sender, request)), pin!(connection)).await {
+        Either::Left((response, _)) => response,
+        // The connection closed, but the complete response may already be buffered.
+        Either::Right((_, response)) => response.await,
+    }
+}
+
+/// Long-polls a property or an event until a request fails.
+///
+/// # Errors
+/// Returns the [`Failure`] that ended the polling.
+pub(crate) async fn run_subscription(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    long_poll::run_subscription(exchange, || perform(context, admitted, exchange), sink).await
+}
+
+async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Response, Failure> {
+    let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
+    check_status(response.status())?;
+    let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).map(str::to_owned);
+    let body = Limited::new(response.into_body(), limits::RESPONSE_BYTES_MAX).collect().await;
+    let body = body.map_err(|error| match error.downcast::<hyper::Error>() {
+        Ok(error) => failure(&error),
+        Err(_) => Failure::too_large(),
+    })?;
+    Ok(Response { content_type, body: body.to_bytes(), is_retained: false })
+}
+
+fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Request<Full<Bytes>>, Failure> {
+    let target = admitted.target();
+    let host = match target.host {
+        TargetHost::Address(IpAddr::V6(ip)) => format!("[{ip}]"),
+        ref host => host.to_string(),
+    };
+    let host = if target.port == target.scheme.default_port() { host } else { format!("{host}:{}", target.port) };
+    let mut headers = HeaderMap::new();
+    headers.insert(HOST, header(&host)?);
+    // Accept other media types with a low priority, because the mapping may still be able to decode them.
+    headers.insert(ACCEPT, header(&format!("{}, */*;q=0.1", exchange.form.response_type))?);
+    let mut path = target.path_and_query();
+    let named = named_headers(exchange)?;
+    for (name, _) in &named {
+        headers.remove(name);
+    }
+    headers.extend(named);
+    authorize(&mut headers, &mut path, policy, admitted, exchange)?;
+    if exchange.operation.is_command() {
+        headers.insert("idempotency-key", header(&exchange.key_text())?);
+    }
+    if exchange.body.is_some() {
+        headers.insert(CONTENT_TYPE, header(&exchange.form.content_type)?);
+    }
+    let body = Full::new(exchange.body.clone().unwrap_or_default().into());
+    let malformed = |error: hyper::http::Error| Failure::malformed(error.to_string());
+    let mut request = Request::builder().method(method(exchange)?).uri(path).body(body).map_err(malformed)?;
+    *request.headers_mut() = headers;
+    Ok(request)
+}
+
+fn header(text: &str) -> Result<HeaderValue, Failure> {
+    HeaderValue::from_str(text).map_err(|_| Failure::malformed(format!("{text}: invalid HTTP header value")))
+}
+
+/// Returns the HTTP method that the form specifies, or the default for the operation.
+///
+/// # Errors
+/// Returns an `UnsupportedForm` failure for an unsupported method or subprotocol.
+pub(crate) fn method(exchange: &Exchange) -> Result<Method, Failure> {
+    let named = exchange.form.term("htv:methodName");
+    let default = match exchange.operation {
+        Operation::ReadProperty => Method::GET,
+        Operation::WriteProperty => Method::PUT,
+        Operation::InvokeAction => Method::POST,
+        Operation::ObserveProperty | Operation::SubscribeEvent => match exchange.form.subprotocol.as_deref() {
+            None | Some("longpoll") => Method::GET,
+            Some(other) => {
+                return Err(Failure::unsupported(format!("unsupported subprotocol {other}; use longpoll")));
+            }
+        },
+    };
+    match named {
+        None => Ok(default),
+        Some("GET") => Ok(Method::GET),
+        Some("PUT") => Ok(Method::PUT),
+        Some("POST") => Ok(Method::POST),
+        Some("PATCH") => Ok(Method::PATCH),
+        Some("DELETE") => Ok(Method::DELETE),
+        Some(other) => Err(Failure::unsupported(format!("unsupported HTTP method {other}"))),
+    }
+}
+
+/// Returns the extra headers that the form specifies in `htv:headers`, such as an API version.
+///
+/// # Errors
+/// Returns a `Malformed` failure for an invalid header. Returns a `NotAllowed` failure for a reserved or credential
+/// header, because descriptions are public and only the operator may supply credentials.
+fn named_headers(exchange: &Exchange) -> Result<Vec<(HeaderName, HeaderValue)>, Failure> {
+    let named = exchange.form.terms.get("htv:headers");
+    let listed = match named {
+        None => return Ok(Vec::new()),
+        Some(Value::Array(list)) => list.as_slice(),
+        Some(header) => std::slice::from_ref(header),
+    };
+    let read = |header: &Value| {
+        let text = |member: &str| header.get(member).and_then(Value::as_str);
+        let malformed = || Failure::malformed("each htv:headers entry needs htv:fieldName and htv:fieldValue");
+        let name = text("htv:fieldName").and_then(|name| HeaderName::from_bytes(name.as_bytes()).ok());
+        let value = text("htv:fieldValue").and_then(|value| HeaderValue::from_str(value).ok());
+        let (Some(name), Some(value)) = (name, value) else { return Err(malformed()) };
+        if FORBIDDEN_KEY_HEADERS.contains(&name.as_str()) || CREDENTIAL_HEADERS.contains(&name.as_str()) {
+            let advice = "configure credentials in the gateway and reference them with a security scheme";
+            return Err(Failure::not_allowed(format!("htv:headers must not set {name}: {advice}")));
+        }
+        Ok((name, value))
+    };
+    listed.iter().take(limits::FORMS_MAX).map(read).collect()
+}
+
+/// Headers that carry credentials.
+const CREDENTIAL_HEADERS: [&str; 4] = ["authorization", "proxy-authorization", "cookie", "x-api-key"];
+
+/// Adds the credentials that the form's security schemes require to the headers or the query.
+fn authorize(
+    headers: &mut HeaderMap,
+    path: &mut String,
+    policy: &Policy,
+    admitted: &Admitted,
+    exchange: &Exchange,
+) -> Result<(), Failure> {
+    let target = admitted.target();
+    for security in &exchange.form.security {
+        match security {
+            Security::NoSec => {}
+            Security::Basic => {
+                match policy.credential(target, |credential| matches!(credential, Credential::Basic { .. })) {
+                    Some(Credential::Basic { user, password }) => {
+                        let pair = BASE64.encode(format!("{user}:{}", password.0));
+                        headers.insert(AUTHORIZATION, sensitive_header(&Secret(format!("Basic {pair}")))?);
+                    }
+                    _ => return Err(no_credential(target, "basic")),
+                }
+            }
+            Security::Bearer => {
+                match policy.credential(target, |credential| matches!(credential, Credential::Bearer { .. })) {
+                    Some(Credential::Bearer { token }) => {
+                        headers.insert(AUTHORIZATION, sensitive_header(&Secret(format!("Bearer {}", token.0)))?);
+                    }
+                    _ => return Err(no_credential(target, "bearer")),
+                }
+            }
+            Security::ApiKey { name, location } => {
+                match policy.credential(target, |credential| matches!(credential, Credential::ApiKey { .. })) {
+                    Some(Credential::ApiKey { key }) => match location {
+                        KeyLocation::Header => {
+                            let name = HeaderName::from_bytes(name.as_bytes())
+                                .map_err(|_| Failure::malformed(format!("{name}: invalid HTTP header name")))?;
+                            if FORBIDDEN_KEY_HEADERS.contains(&name.as_str()) {
+                                return Err(Failure::malformed(format!("{name}: this header cannot carry an API key")));
+                            }
+                            headers.insert(name, sensitive_header(key)?);
+                        }
+                        KeyLocation::Query => {
+                            let pair =
+                                form_urlencoded::Serializer::new(String::new()).append_pair(name, &key.0).finish();
+                            *path += if path.contains('?') { "&" } else { "?" };
+                            *path += &pair;
+                        }
+                    },
+                    _ => return Err(no_credential(target, "apikey")),
+                }
+            }
+            Security::Other(scheme) => {
+                return Err(Failure::unsupported(format!("unsupported security scheme {scheme}")));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Headers that a form must not set because they affect the destination, framing or identity of the request.
+const FORBIDDEN_KEY_HEADERS: [&str; 5] =
+    ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
+
+/// Converts a secret into a header value that is marked as sensitive, so that it is not logged.
+fn sensitive_header(secret: &Secret) -> Result<HeaderValue, Failure> {
+    let mut value = HeaderValue::from_str(&secret.0)
+        .map_err(|_| Failure::not_allowed("a configured secret is not a valid HTTP header value"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+fn check_status(status: StatusCode) -> Result<(), Failure> {
+    if status.is_success() {
+        return Ok(());
+    }
+    let reason = format!("device responded with HTTP {}", status.as_u16());
+    Err(match status.as_u16() {
+        408 | 504 => Failure { code: FailureCode::Timeout, reason, transient: true },
+        429 | 502 | 503 => Failure { code: FailureCode::Unreachable, reason, transient: true },
+        // A redirect could bypass the allow list. The description must contain the final URL.
+        300..=399 => Failure::new(FailureCode::RejectedByThing, format!("{reason}: redirects are not followed")),
+        _ => Failure::new(FailureCode::RejectedByThing, reason),
+    })
+}
+
+fn failure(error: &hyper::Error) -> Failure {
+    Failure::unreachable(innermost(error).to_string())
+}

@@ -1,0 +1,224 @@
+//! The MQTT binding. It uses MQTT 5 with a fallback to 3.1.1, and QoS 1.
+//!
+//! A read returns the first message on the property's topic, which arrives immediately if it is retained. A command is
+//! published and completes when the broker acknowledges it for at least one subscriber. If the form has an
+//! `mqv:responseTopic`, the command completes when the device responds on that topic instead.
+//!
+//! The idempotency key is sent as correlation data (MQTT 5) or as a member of a JSON object (3.1.1). The response must
+//! repeat it in the same way.
+mod connection;
+mod packets;
+mod route;
+mod subscriber;
+
+use crate::{
+    error::Failure,
+    exchange::{BindingContext, Exchange, Response},
+    limits,
+    policy::{Admitted, Policy},
+    subscription::SubscriptionSink,
+    thing::Operation,
+    transport,
+};
+use bytes::Bytes;
+use connection::MqttConnection;
+use packets::{ConnectError, ConnectOptions, Incoming, MqttMessage, Version};
+use rand::Rng;
+use route::Route;
+use std::convert::Infallible;
+
+const SESSION_LOST_WARNING: &str =
+    "broker lost the gateway's session and its queued messages; enable persistence on the broker";
+
+/// Executes one read, write or invocation over MQTT.
+///
+/// # Errors
+/// Returns a [`Failure`] with the code to report on chain.
+pub(crate) async fn perform(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+) -> Result<Response, Failure> {
+    let topic = topic(admitted)?;
+    let response_topic = response_topic(&context.policy, admitted, exchange)?;
+    let options = ConnectOptions {
+        client_id: format!("pv{:020x}", rand::rng().random::<u64>()),
+        login: context.policy.login(admitted.target(), &exchange.form.security)?,
+        keeps_session: false,
+        payload_bytes_max: limits::RESPONSE_BYTES_MAX,
+    };
+    let (mut connection, _) = open(context, admitted, &options).await?;
+    let response = if exchange.operation == Operation::ReadProperty {
+        read(&mut connection, &topic).await
+    } else {
+        command(&mut connection, exchange, topic, response_topic).await
+    };
+    connection.close().await;
+    response
+}
+
+async fn read(connection: &mut MqttConnection, topic: &str) -> Result<Response, Failure> {
+    connection.subscribe(topic).await?;
+    loop {
+        match connection.next().await? {
+            Incoming::MqttMessage(message) if topic_matches(&message.topic, topic) => return into_response(message),
+            Incoming::TooLarge { .. } => return Err(Failure::too_large()),
+            Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
+            _ => {}
+        }
+    }
+}
+
+async fn command(
+    connection: &mut MqttConnection,
+    exchange: &Exchange,
+    topic: String,
+    response_topic: Option<String>,
+) -> Result<Response, Failure> {
+    if let Some(topic) = &response_topic {
+        connection.subscribe(topic).await?;
+        loop {
+            match connection.next().await? {
+                Incoming::Subscribed => break,
+                Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
+                // Ignore responses to other clients.
+                _ => {}
+            }
+        }
+    }
+    let retain = exchange.form.terms.get("mqv:retain") == Some(&serde_json::Value::Bool(true));
+    let payload = match connection.version() {
+        Version::V5 => exchange.body.clone(),
+        Version::V311 => exchange.body_with_key(),
+    };
+    let id = connection
+        .publish(MqttMessage {
+            topic,
+            payload: payload.unwrap_or_default().into(),
+            retain,
+            dup: false,
+            id: 0,
+            content_type: Some(exchange.form.content_type.clone()),
+            response_topic: response_topic.clone(),
+            correlation: Some(Bytes::copy_from_slice(&exchange.key)),
+        })
+        .await?;
+    loop {
+        match connection.next().await? {
+            Incoming::Published { id: acked_id } if acked_id == id && response_topic.is_none() => {
+                return into_response(MqttMessage::default());
+            }
+            // There is no subscriber, but the broker retains the message for future ones.
+            Incoming::NoSubscribers if retain && response_topic.is_none() => {
+                return into_response(MqttMessage::default());
+            }
+            Incoming::NoSubscribers if retain => {}
+            Incoming::NoSubscribers => return Err(Failure::unreachable("the thing's topic has no subscribers")),
+            Incoming::Rejected(reason) => return Err(Failure::rejected_by_broker(&reason)),
+            Incoming::TooLarge { .. } => return Err(Failure::too_large()),
+            Incoming::MqttMessage(message)
+                if response_topic.as_ref().is_some_and(|topic| topic_matches(&message.topic, topic)) =>
+            {
+                let is_correlated = match connection.version() {
+                    Version::V5 => message.correlation.as_deref() == Some(&exchange.key[..]),
+                    Version::V311 => exchange.has_matching_key(&message.payload),
+                };
+                if is_correlated {
+                    return into_response(message);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Subscribes to a topic in the persistent session `session` and delivers messages until the connection fails.
+///
+/// # Errors
+/// Returns the [`Failure`] that ended the connection.
+pub(crate) async fn run_subscription(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    session: &str,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    let route = Route::new(&context.policy, admitted.target(), exchange.form.filter.clone(), sink)?;
+    let options = ConnectOptions {
+        client_id: route.session(session),
+        login: context.policy.login(admitted.target(), &exchange.form.security)?,
+        keeps_session: true,
+        payload_bytes_max: route.payload_bytes_max(),
+    };
+    let opening = async {
+        let (mut connection, session_present) = open(context, admitted, &options).await?;
+        if std::mem::replace(&mut sink.had_session, true) && !session_present {
+            sink.loss = Some(SESSION_LOST_WARNING);
+        }
+        // Subscribe even in a resumed session, because the permission may have been revoked.
+        route.subscribe(&mut connection, sink).await?;
+        Ok::<_, Failure>(connection)
+    };
+    let limit = context.policy.config().attempt_timeout;
+    let connection = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())??;
+    subscriber::run(connection, route, sink).await
+}
+
+/// Connects with the newest protocol version that the broker supports.
+async fn open(
+    context: &BindingContext,
+    admitted: &Admitted,
+    options: &ConnectOptions,
+) -> Result<(MqttConnection, bool), Failure> {
+    for version in [Version::V5, Version::V311] {
+        let transport = transport::connect(context, admitted).await?;
+        match MqttConnection::open(transport, version, options).await {
+            Ok(opened) => return Ok(opened),
+            Err(ConnectError::Failed(failure)) => return Err(failure),
+            Err(ConnectError::OtherVersion) => {}
+        }
+    }
+    Err(Failure::unsupported("broker supports neither MQTT 5 nor MQTT 3.1.1"))
+}
+
+/// Returns the topic that is encoded in the target's path.
+fn topic(admitted: &Admitted) -> Result<String, Failure> {
+    Ok(admitted.target().names()?.join("/"))
+}
+
+/// Returns whether a received topic matches the subscribed one. RabbitMQ stores topics with dots as separators, so it
+/// delivers every dot as a slash.
+fn topic_matches(received: &str, subscribed: &str) -> bool {
+    received == subscribed || received == subscribed.replace('.', "/")
+}
+
+/// Returns the form's response topic, if any, after checking it against the allow list.
+fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Option<String>, Failure> {
+    let Some(topic) = exchange.form.term("mqv:responseTopic") else { return Ok(None) };
+    let mut target = admitted.target().clone();
+    target.set_topic(topic)?;
+    policy.check_allow_list(&target)?;
+    Ok(Some(topic.to_owned()))
+}
+
+fn into_response(message: MqttMessage) -> Result<Response, Failure> {
+    if message.payload.len() > limits::RESPONSE_BYTES_MAX {
+        return Err(Failure::too_large());
+    }
+    Ok(Response { content_type: message.content_type, body: message.payload, is_retained: message.retain })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn matches_topic_with_dots_replaced_by_slashes() {
+        for (received, expected) in
+            [("plant/10.1/t", true), ("plant/10/1/t", true), ("plant/10-1/t", false), ("plant", false)]
+        {
+            assert_eq!(topic_matches(received, "plant/10.1/t"), expected, "{received}");
+        }
+        assert!(!topic_matches("plant/10.1/t", "plant/10/1/t"));
+    }
+}

@@ -1,0 +1,235 @@
+//! The wire format of the signed responses that gateways exchange.
+//!
+//! ```text
+//! offset  bytes
+//! 0       1      version, 1
+//! 1       32     request ID
+//! 33      4      attempt
+//! 37      2      failure code, or 0 for success
+//! 39      8      observation time in Unix milliseconds
+//! 47      65     signature of the EIP-712 struct ThingResponse: r, s, v (27 or 28)
+//! 112     n      result; for Median, abi.encode(int256, int8)
+//! ```
+//!
+//! Integers are big-endian. The signer is recovered from the signature.
+use crate::FailureCode;
+use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
+use alloy_signer::SignerSync;
+use alloy_signer_local::PrivateKeySigner;
+use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, PAYLOAD_BYTES_MAX};
+use pervade_contracts::{SignedResponse, ThingResponse, digest};
+
+/// The failure code for a request whose gateways cannot reach a quorum.
+pub(crate) const NO_QUORUM: u16 = 6;
+const VERSION: u8 = 1;
+const SIGNATURE_BYTES: usize = 65;
+/// The highest defined failure code.
+const CODE_MAX: u16 = FailureCode::UnsupportedForm as u16;
+/// The length of all fields before the result.
+const HEAD_BYTES: usize = 1 + 32 + 4 + 2 + 8 + SIGNATURE_BYTES;
+
+/// The fields of a [`GatewayResponse`] before it is signed.
+#[derive(Debug)]
+pub(crate) struct ResponseBody {
+    pub(crate) request: U256,
+    pub(crate) attempt: u32,
+    pub(crate) code: u16,
+    pub(crate) result: Bytes,
+    pub(crate) observed_at_ms: u64,
+}
+
+/// A gateway's signed response to a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GatewayResponse {
+    /// The request ID.
+    pub request: U256,
+    /// The number of the attempt that produced the response, starting at 1.
+    pub attempt: u32,
+    /// The failure code, or 0 for success.
+    pub code: u16,
+    /// The result, which is empty for a failure.
+    pub result: Bytes,
+    /// The observation time in Unix milliseconds.
+    pub observed_at_ms: u64,
+    /// The signature (r, s, v) of the EIP-712 struct `ThingResponse`.
+    pub signature: Bytes,
+}
+
+impl GatewayResponse {
+    /// Signs a response. Returns `None` if signing fails, which does not happen with an in-memory key.
+    pub(crate) fn sign(key: &PrivateKeySigner, chain_id: u64, body: ResponseBody) -> Option<Self> {
+        let ResponseBody { request, attempt, code, result, observed_at_ms } = body;
+        let mut response = Self { request, attempt, code, result, observed_at_ms, signature: Bytes::new() };
+        let signature = key.sign_hash_sync(&response.digest(chain_id)).ok()?;
+        response.signature = signature.as_bytes().to_vec().into();
+        Some(response)
+    }
+
+    /// Decodes a response, or returns `None` if the bytes are malformed.
+    pub fn decode(message: &[u8]) -> Option<Self> {
+        if message.len() > HEAD_BYTES.saturating_add(PAYLOAD_BYTES_MAX) {
+            return None;
+        }
+        let mut rest = message;
+        let mut take = |bytes: usize| -> Option<&[u8]> {
+            let (part, others) = rest.split_at_checked(bytes)?;
+            rest = others;
+            Some(part)
+        };
+        if take(1)? != [VERSION] {
+            return None;
+        }
+        let request = U256::from_be_slice(take(32)?);
+        let attempt = u32::from_be_bytes(take(4)?.try_into().ok()?);
+        let code = u16::from_be_bytes(take(2)?.try_into().ok()?);
+        let observed_at_ms = u64::from_be_bytes(take(8)?.try_into().ok()?);
+        let signature = Bytes::copy_from_slice(take(SIGNATURE_BYTES)?);
+        let result = Bytes::copy_from_slice(rest);
+        let is_valid = code == 0 || result.is_empty();
+        is_valid.then_some(Self { request, attempt, code, result, observed_at_ms, signature })
+    }
+
+    /// Encodes the response in its wire format.
+    pub fn encode(&self) -> Bytes {
+        let mut message = Vec::with_capacity(HEAD_BYTES.saturating_add(self.result.len()));
+        message.push(VERSION);
+        message.extend_from_slice(&self.request.to_be_bytes::<32>());
+        message.extend_from_slice(&self.attempt.to_be_bytes());
+        message.extend_from_slice(&self.code.to_be_bytes());
+        message.extend_from_slice(&self.observed_at_ms.to_be_bytes());
+        message.extend_from_slice(&self.signature);
+        message.extend_from_slice(&self.result);
+        message.into()
+    }
+
+    /// Returns the EIP-712 digest that is signed for the given chain.
+    pub fn digest(&self, chain_id: u64) -> B256 {
+        let signed = ThingResponse {
+            requestId: self.request,
+            attempt: self.attempt,
+            code: self.code,
+            resultHash: self.result_hash(),
+            observedAtMs: self.observed_at_ms,
+        };
+        digest(&signed, chain_id)
+    }
+
+    /// Returns the Keccak-256 hash of the result.
+    pub fn result_hash(&self) -> B256 {
+        keccak256(&self.result)
+    }
+
+    /// Recovers the signer for the given chain. Returns `None` if the signature is invalid or has a high `s` value
+    /// (EIP-2).
+    pub fn signer(&self, chain_id: u64) -> Option<Address> {
+        let signature = Signature::from_raw(&self.signature).ok()?;
+        if signature.normalize_s().is_some() {
+            return None;
+        }
+        signature.recover_address_from_prehash(&self.digest(chain_id)).ok()
+    }
+
+    /// Returns whether the chain would accept the response at `now_ms`, in Unix milliseconds. One unacceptable response
+    /// invalidates a whole proof.
+    ///
+    /// The no-quorum code is not acceptable because it is derived from all responses and never reported by a single
+    /// gateway.
+    pub fn is_acceptable(&self, now_ms: u64) -> bool {
+        let is_code = self.code <= CODE_MAX && self.code != NO_QUORUM;
+        is_code && self.observed_at_ms <= now_ms.saturating_add(OBSERVED_AHEAD_MS_MAX)
+    }
+
+    /// Converts the response into a proof entry. The result is only included if the chain cannot derive it from the
+    /// report.
+    pub(crate) fn in_proof(&self, with_result: bool) -> SignedResponse {
+        SignedResponse {
+            attempt: self.attempt,
+            code: self.code,
+            result: if with_result { self.result.clone() } else { Bytes::new() },
+            resultHash: self.result_hash(),
+            observedAtMs: self.observed_at_ms,
+            signature: self.signature.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::hex;
+
+    fn key() -> PrivateKeySigner {
+        PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap()
+    }
+
+    fn response(result: &[u8]) -> GatewayResponse {
+        GatewayResponse::sign(
+            &key(),
+            1337,
+            ResponseBody {
+                request: U256::from(5),
+                attempt: 2,
+                code: 0,
+                result: Bytes::copy_from_slice(result),
+                observed_at_ms: 1_700_000_000_123,
+            },
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn encoding_matches_golden_bytes() {
+        let message = response(b"42").encode();
+        let head = "01\
+            0000000000000000000000000000000000000000000000000000000000000005\
+            00000002\
+            0000\
+            0000018bcfe5687b";
+        assert_eq!(hex::encode(&message[..47]), head);
+        assert_eq!(&message[112..], b"42");
+        assert!(matches!(message[111], 27 | 28));
+    }
+
+    #[test]
+    fn round_trips_and_recovers_signer_per_chain() {
+        let response = response(b"42");
+        let read = GatewayResponse::decode(&response.encode()).unwrap();
+        assert_eq!(read, response);
+        assert_eq!(read.signer(1337), Some(key().address()));
+        assert_ne!(read.signer(1338), Some(key().address()));
+        let other = GatewayResponse { attempt: 3, ..read };
+        assert_ne!(other.signer(1337), Some(key().address()));
+    }
+
+    #[test]
+    fn enforces_result_size_limit() {
+        let encoded = |bytes: usize| response(&vec![1; bytes]).encode();
+        assert!(GatewayResponse::decode(&encoded(PAYLOAD_BYTES_MAX)).is_some());
+        assert!(GatewayResponse::decode(&encoded(PAYLOAD_BYTES_MAX + 1)).is_none());
+    }
+
+    #[test]
+    fn rejects_future_timestamps_and_invalid_codes() {
+        let response = response(b"");
+        let (at, now) = (response.observed_at_ms, response.observed_at_ms - OBSERVED_AHEAD_MS_MAX);
+        assert!(response.is_acceptable(now) && response.is_acceptable(at) && !response.is_acceptable(now - 1));
+        assert!(!GatewayResponse { observed_at_ms: u64::MAX, ..response.clone() }.is_acceptable(at));
+        let counts = |code| GatewayResponse { code, ..response.clone() }.is_acceptable(at);
+        let codes: Vec<u16> = (0..=300).filter(|code| counts(*code)).collect();
+        assert_eq!(codes, [0, 1, 2, 3, 4, 5, 7, 8, 9]);
+    }
+
+    #[test]
+    fn rejects_malformed_encodings() {
+        let message = response(b"42").encode();
+        for end in 0..HEAD_BYTES {
+            assert!(GatewayResponse::decode(&message[..end]).is_none(), "{end} bytes");
+        }
+        let mut failed_with_result = message.to_vec();
+        failed_with_result[38] = 1;
+        assert!(GatewayResponse::decode(&failed_with_result).is_none());
+        let mut other_version = message.to_vec();
+        other_version[0] = 2;
+        assert!(GatewayResponse::decode(&other_version).is_none());
+    }
+}

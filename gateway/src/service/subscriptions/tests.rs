@@ -1,0 +1,165 @@
+use super::*;
+use std::{net::IpAddr, pin::Pin};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+#[test]
+fn logs_error_once_until_it_changes_or_persists() {
+    let (mut throttle, start) = (LogThrottle::default(), Instant::now());
+    assert!(throttle.is_new("rejected", start));
+    assert!(!throttle.is_new("rejected", start + REPEAT_LOG_INTERVAL - Duration::from_millis(1)));
+    assert!(throttle.is_new("rejected", start + REPEAT_LOG_INTERVAL));
+    assert!(throttle.is_new("unreachable", start));
+    assert!(throttle.is_new("rejected", start));
+}
+
+/// A mock node that responds only to `eth_chainId`.
+struct HangingNode;
+
+#[async_trait::async_trait]
+impl crate::service::NodeRpc for HangingNode {
+    async fn call(
+        &self,
+        method: &'static str,
+        _: serde_json::Value,
+    ) -> Result<Box<serde_json::value::RawValue>, GatewayError> {
+        match method {
+            "eth_chainId" => Ok(serde_json::value::to_raw_value("0x1").unwrap()),
+            _ => std::future::pending().await,
+        }
+    }
+
+    async fn wait_for_activity(&self) {}
+}
+
+fn subscriptions() -> (SubscriptionManager, SubscriptionEvents) {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("gateway.toml");
+    std::fs::write(&file, "").unwrap();
+    let bindings = Bindings::new(crate::GatewayConfig::read(&file).unwrap(), crate::SystemResolver).unwrap();
+    SubscriptionManager::new(Address::repeat_byte(1), Arc::new(bindings), StatusBoard::default())
+}
+
+#[tokio::test]
+async fn new_scan_cancels_previous_one() {
+    let chain = Chain::open(Arc::new(HangingNode)).await.unwrap();
+    let (mut subscriptions, _events) = subscriptions();
+    subscriptions.scan_all(chain.clone());
+    let first = subscriptions.scan.clone().unwrap();
+    tokio::task::yield_now().await;
+    assert!(!first.is_finished());
+    subscriptions.scan_all(chain);
+    while !first.is_finished() {
+        tokio::task::yield_now().await;
+    }
+    assert!(!subscriptions.scan.unwrap().is_finished());
+}
+
+#[tokio::test]
+async fn starts_postponed_subscriptions_when_capacity_frees_up() {
+    let (mut subscriptions, _events) = subscriptions();
+    let registered = |events: usize| {
+        let form = r#"{"forms": [{"href": "mqtt://broker.test/door"}]}"#;
+        let events: Vec<String> = (0..events).map(|number| format!(r#""e{number}": {form}"#)).collect();
+        let description = format!(
+            r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "title": "t", "security": "none",
+                "securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "events": {{{}}}}}"#,
+            events.join(", ")
+        );
+        Some(RegisteredThing { description, gateways: vec![Address::repeat_byte(1)], ..Default::default() })
+    };
+    let [second, third] = [1, 2].map(B256::repeat_byte);
+    let first = |number: usize| B256::left_padding_from(&number.to_be_bytes());
+    (1..SUBSCRIPTIONS_MAX).for_each(|number| subscriptions.set(first(number), registered(1)));
+    subscriptions.set(second, registered(2));
+    subscriptions.set(third, registered(1));
+    let tasks = |subscriptions: &SubscriptionManager, id: B256| subscriptions.things[&id].tasks.len();
+    assert_eq!((tasks(&subscriptions, second), tasks(&subscriptions, third)), (1, 0));
+    subscriptions.set(second, registered(2));
+    assert_eq!(subscriptions.len(), SUBSCRIPTIONS_MAX);
+    subscriptions.set(first(1), None);
+    assert_eq!((tasks(&subscriptions, second), tasks(&subscriptions, third)), (2, 0));
+    subscriptions.set(first(2), None);
+    assert_eq!((tasks(&subscriptions, second), tasks(&subscriptions, third)), (2, 1));
+    subscriptions.set(second, registered(2));
+    assert_eq!(subscriptions.len(), SUBSCRIPTIONS_MAX, "no subscription is duplicated");
+}
+
+#[tokio::test]
+async fn retries_failed_node_call() {
+    let calls = std::cell::Cell::new(0);
+    let succeed_on_call = |number: usize| {
+        calls.set(calls.get() + 1);
+        let busy = || GatewayError::Node { method: "pervade_getThing", reason: "busy".to_owned() };
+        std::future::ready(if calls.get() >= number { Ok(()) } else { Err(busy()) })
+    };
+    let delays = [Duration::from_millis(1); 2];
+    assert!(with_retries(&delays, || succeed_on_call(3)).await.is_ok());
+    calls.set(0);
+    assert!(with_retries(&delays, || succeed_on_call(4)).await.is_err());
+    assert_eq!(calls.get(), 3, "retries are bounded");
+}
+
+#[tokio::test]
+async fn retries_broker_errors_but_not_policy_rejections() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let board = StatusBoard::default();
+    let (calls, mut lookups) = mpsc::unbounded_channel();
+    let thing = |host: &str| {
+        format!(
+            r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "urn:t", "title": "t", "security": "none",
+                "securityDefinitions": {{"none": {{"scheme": "nosec"}}}},
+                "events": {{"e": {{"forms": [{{"href": "mqtt://{host}:{port}/door"}}]}}}}}}"#
+        )
+    };
+    let subscription_task = |rule: &str| {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("gateway.toml");
+        std::fs::write(&file, format!("{rule}[[alias]]\nhost = 'broker.test'\naddress = '127.0.0.1'\n")).unwrap();
+        let config = crate::GatewayConfig::read(&file).unwrap();
+        SubscriptionTask {
+            feed: Arc::new(Feed { affordance: "e".into(), ..Feed::default() }),
+            mapping: B256::ZERO,
+            thing: Thing::parse(thing("broker.test").as_bytes()).unwrap(),
+            operation: Operation::SubscribeEvent,
+            gateway: "g".to_owned(),
+            bindings: Arc::new(Bindings::new(config, PrivateResolver(calls.clone())).unwrap()),
+            arrivals: mpsc::channel(1).0,
+            delay: Duration::from_millis(1),
+            status: board.clone(),
+        }
+    };
+    // The task ends if the allow list does not cover the form.
+    subscription_task("").run().await;
+    assert!(board.get().subscription_errors[0].reason.contains("allow list"));
+    let allowed = format!("[[allow]]\nscheme = 'mqtt'\nhost = 'broker.test'\nport = {port}\npath = '/**'\n");
+    let running = tokio::spawn(subscription_task(&allowed).run());
+    // MQTT 5 replies: "not authorized", or a successful CONNACK followed by a malformed packet. Each is sent twice, and
+    // a final connection proves the last retry.
+    const NOT_AUTHORIZED: &[u8] = &[0x20, 3, 0, 0x87, 0];
+    const MALFORMED: &[u8] = &[0x20, 3, 0, 0, 0, 0x00, 0];
+    for response in [NOT_AUTHORIZED, NOT_AUTHORIZED, MALFORMED, MALFORMED, NOT_AUTHORIZED] {
+        let (mut broker, _) = listener.accept().await.unwrap();
+        let _ = broker.read(&mut [0; 256]).await.unwrap();
+        broker.write_all(response).await.unwrap();
+    }
+    running.abort();
+    // A host that resolves to a forbidden address is retried, because its DNS record may change.
+    let mut private_host = subscription_task(&allowed.replace("broker.test", "elsewhere.test"));
+    private_host.thing = Thing::parse(thing("elsewhere.test").as_bytes()).unwrap();
+    let running = tokio::spawn(private_host.run());
+    for _ in 0..2 {
+        lookups.recv().await.unwrap();
+    }
+    running.abort();
+}
+
+/// A resolver that returns a private address and reports every lookup.
+struct PrivateResolver(mpsc::UnboundedSender<String>);
+
+impl crate::Resolve for PrivateResolver {
+    fn resolve(&self, name: String) -> Pin<Box<dyn Future<Output = std::io::Result<Vec<IpAddr>>> + Send + '_>> {
+        self.0.send(name).unwrap();
+        Box::pin(async { Ok(vec![IpAddr::from([192, 168, 1, 1])]) })
+    }
+}

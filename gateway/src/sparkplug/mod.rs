@@ -1,0 +1,337 @@
+//! A Sparkplug B host application (Eclipse Sparkplug 3.0). It stores birth certificates and uses them to make later
+//! data messages self-contained.
+//!
+//! ```text
+//!  NBIRTH, DBIRTH   name, alias and type of each metric ──► stored; initial values are forwarded
+//!  NDATA, DDATA     alias and value ──────────────────────► name, type and value
+//!  NDEATH, DDEATH   ──────────────────────────────────────► birth removed; death of the node and its devices
+//! ```
+//!
+//! An on-chain mapping sees one message at a time, so it needs the names and types in each message. A birth is only
+//! valid for one broker connection: Sparkplug uses QoS 0, so a birth with different aliases may have been missed. The
+//! gateway adds no data of its own to a payload, which ensures that all gateways produce identical bytes.
+mod payload;
+#[cfg(test)]
+mod tests;
+
+use crate::{
+    error::Failure,
+    limits::{NAME_BYTES_MAX, RESPONSE_BYTES_MAX},
+};
+use payload::{Metric, Payload};
+use pervade_chainspec::params::PAYLOAD_BYTES_MAX;
+use prost::Message;
+use schnellru::{ByLength, LruMap};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant, SystemTime},
+};
+
+/// The topic namespace of Sparkplug B.
+const NAMESPACE: &str = "spBv1.0";
+/// The maximum number of tracked edge nodes. The least recently active one is evicted first.
+const NODES_MAX: u32 = 16_384;
+/// The maximum total size of the stored births, measured as their encoded size plus their topics.
+const BIRTHS_BYTES_MAX: usize = 16 << 20;
+/// The maximum size of a message after its aliases are resolved, which can make it a hundred times larger.
+const COMPLETED_BYTES_MAX: usize = 1 << 20;
+/// The maximum size of the metrics in one on-chain payload, leaving space for the payload's timestamp.
+const PART_BYTES_MAX: usize = PAYLOAD_BYTES_MAX - 16;
+/// The minimum interval between rebirth requests to an edge node.
+const REBIRTH_INTERVAL: Duration = Duration::from_secs(10);
+/// The name of the metric that requests a rebirth.
+const REBIRTH: &str = "Node Control/Rebirth";
+/// The Sparkplug data type code for Boolean.
+const BOOLEAN: u32 = 11;
+
+/// The effect of an incoming Sparkplug message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SparkplugEvent {
+    /// Metrics with names and types, and the data topic of the edge node or device that they belong to.
+    Data { topic: String, payload: Vec<u8> },
+    /// The edge node or device with this data topic is offline.
+    Death { topic: String },
+    /// A rebirth request that the caller must publish because a birth is missing.
+    Rebirth { topic: String, payload: Vec<u8>, is_repeated: bool },
+}
+
+/// A parsed Sparkplug topic. `device` is empty for an edge node's own topics.
+#[derive(Debug, Clone, Copy)]
+struct SparkplugTopic<'a> {
+    group: &'a str,
+    kind: &'a str,
+    node: &'a str,
+    device: &'a str,
+}
+
+impl<'a> SparkplugTopic<'a> {
+    fn parse(topic: &'a str) -> Option<Self> {
+        let rest = topic.strip_prefix("spBv1.0/").or_else(|| topic.strip_prefix("spBv1/0/"))?;
+        let mut levels = rest.split('/');
+        let (group, kind, node) = (levels.next()?, levels.next()?, levels.next()?);
+        let device = levels.next().unwrap_or_default();
+        (levels.next().is_none() && kind.starts_with('N') == device.is_empty()).then_some(Self {
+            group,
+            kind,
+            node,
+            device,
+        })
+    }
+
+    /// Returns the topic of the same edge node or device for a message type: `BIRTH`, `DATA`, `DEATH` or `CMD`.
+    fn with_kind(self, kind: &str) -> String {
+        let Self { group, node, device, .. } = self;
+        match device {
+            "" => format!("{NAMESPACE}/{group}/N{kind}/{node}"),
+            _ => format!("{NAMESPACE}/{group}/D{kind}/{node}/{device}"),
+        }
+    }
+
+    fn edge_node(self) -> Self {
+        Self { device: "", ..self }
+    }
+}
+
+/// The host application's state for the edge nodes or devices of one subscription.
+pub(crate) struct SparkplugHost {
+    /// The subscribed data topic, which may contain `+` wildcards.
+    data_topic: String,
+    nodes: LruMap<String, EdgeNode>,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct EdgeNode {
+    /// The `bdSeq` number, which links a death to its birth.
+    session: Option<u64>,
+    /// The births by device name.
+    births: BTreeMap<String, Birth>,
+    rebirth_requested_at: Option<Instant>,
+    awaits_birth: bool,
+}
+
+#[derive(Default)]
+struct Birth {
+    /// Whether the aliases may have changed. The birth is kept so that the edge node's death still covers this device.
+    is_outdated: bool,
+    names: BTreeMap<u64, String>,
+    /// The data type and properties of each metric. The properties include the unit.
+    metrics: BTreeMap<String, (Option<u32>, Option<Vec<u8>>)>,
+    bytes: usize,
+}
+
+impl SparkplugHost {
+    /// Creates a host for an NDATA or DDATA topic. Returns `None` for any other topic.
+    pub(crate) fn new(topic: &str) -> Option<Self> {
+        matches!(SparkplugTopic::parse(topic)?.kind, "NDATA" | "DDATA").then(|| Self {
+            data_topic: topic.to_owned(),
+            nodes: LruMap::new(ByLength::new(u32::MAX)),
+            bytes: 0,
+        })
+    }
+
+    /// Returns the birth and death topics that must be subscribed to in addition to the data topic.
+    pub(crate) fn topics(&self) -> Vec<String> {
+        let Some(own) = SparkplugTopic::parse(&self.data_topic) else { return Vec::new() };
+        let mut topics = vec![
+            own.with_kind("BIRTH"),
+            own.edge_node().with_kind("BIRTH"),
+            own.with_kind("DEATH"),
+            own.edge_node().with_kind("DEATH"),
+        ];
+        topics.dedup();
+        topics
+    }
+
+    /// Handles a new connection by requesting a rebirth from every known edge node. Edge nodes only report changes, so
+    /// this is necessary to get their current values.
+    pub(crate) fn on_connect(&mut self, now: Instant) -> Vec<SparkplugEvent> {
+        let mut known = vec![self.data_topic.clone()];
+        for (topic, node) in self.nodes.iter_mut() {
+            node.births.values_mut().for_each(|birth| birth.is_outdated = true);
+            node.rebirth_requested_at = None;
+            known.extend((!node.births.is_empty()).then(|| topic.clone()));
+        }
+        let named = known
+            .iter()
+            .filter_map(|topic| SparkplugTopic::parse(topic))
+            .filter(|topic| topic.group != "+" && topic.node != "+");
+        named.filter_map(|topic| self.request_rebirth(topic, now)).collect()
+    }
+
+    /// Returns whether `topic` is this host's data topic.
+    pub(crate) fn has_topic(&self, topic: &str) -> bool {
+        self.data_topic == topic
+    }
+
+    /// Processes a message from the broker.
+    ///
+    /// # Errors
+    /// Returns an error if the message is too large or is not a Sparkplug B payload.
+    pub(crate) fn handle_message(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<Vec<SparkplugEvent>, Failure> {
+        if name.len() > NAME_BYTES_MAX {
+            return Err(Failure::malformed(format!("topic exceeds {NAME_BYTES_MAX} bytes")));
+        }
+        let Some(topic) = SparkplugTopic::parse(name) else { return Ok(Vec::new()) };
+        let malformed = |error| Failure::malformed(format!("{name}: invalid Sparkplug B payload: {error}"));
+        let mut message = Payload::read(payload, RESPONSE_BYTES_MAX).map_err(malformed)?;
+        let key = topic.edge_node().with_kind("CMD");
+        match topic.kind {
+            "NBIRTH" | "DBIRTH" => {
+                let birth = Birth::new(&message, message.encoded_len().saturating_add(name.len()));
+                self.bytes = self.bytes.saturating_add(birth.bytes);
+                if let Some(node) = self.nodes.get_or_insert(key, EdgeNode::default) {
+                    if topic.device.is_empty() {
+                        (node.session, node.awaits_birth) = (message.session(), false);
+                        node.births.values_mut().for_each(|birth| birth.is_outdated = true);
+                    }
+                    let before = node.births.insert(topic.device.to_owned(), birth);
+                    self.bytes = self.bytes.saturating_sub(before.map_or(0, |birth| birth.bytes));
+                }
+                self.evict();
+                Ok(data_events(topic, message))
+            }
+            "NDATA" | "DDATA" => {
+                let birth = self.nodes.get(&key).and_then(|node| node.births.get(topic.device));
+                match birth.filter(|birth| !birth.is_outdated).map(|birth| birth.complete(&mut message)).transpose()? {
+                    Some(true) => Ok(data_events(topic, message)),
+                    // The data can be dropped because the requested birth contains the current values.
+                    _ => Ok(self.request_rebirth(topic, now).into_iter().collect()),
+                }
+            }
+            "NDEATH" | "DDEATH" => {
+                // Ignore a death that the broker delivers after a newer birth. Sequence numbers wrap at 256, and
+                // pysparkplug sends its next number in the death certificate.
+                let session = self.nodes.get(&key).and_then(|node| node.session);
+                if message
+                    .session()
+                    .zip(session)
+                    .is_some_and(|(death_seq, birth_seq)| (1..128).contains(&(birth_seq.wrapping_sub(death_seq) % 256)))
+                {
+                    return Ok(Vec::new());
+                }
+                let mut dead = self.remove_births(&key, topic.device);
+                let named =
+                    SparkplugTopic::parse(&self.data_topic).filter(|own| topic.device.is_empty() && own.device != "+");
+                dead.push(named.unwrap_or(topic).device.to_owned());
+                dead.sort();
+                dead.dedup();
+                Ok(dead
+                    .iter()
+                    .map(|device| SparkplugEvent::Death { topic: SparkplugTopic { device, ..topic }.with_kind("DATA") })
+                    .collect())
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Removes the birth of a device, or the births of an edge node and all its devices. Returns the removed device
+    /// names.
+    fn remove_births(&mut self, key: &str, device: &str) -> Vec<String> {
+        let Some(node) = self.nodes.get(key) else { return Vec::new() };
+        let births = match device {
+            "" => std::mem::take(&mut node.births),
+            _ => node.births.remove_entry(device).into_iter().collect(),
+        };
+        self.bytes = self.bytes.saturating_sub(births.values().map(|birth| birth.bytes).sum());
+        births.into_keys().collect()
+    }
+
+    fn evict(&mut self) {
+        while (self.bytes > BIRTHS_BYTES_MAX || self.nodes.len() > NODES_MAX as usize)
+            && let Some((_, node)) = self.nodes.pop_oldest()
+        {
+            self.bytes = self.bytes.saturating_sub(node.births.values().map(|birth| birth.bytes).sum());
+        }
+    }
+
+    fn request_rebirth(&mut self, topic: SparkplugTopic<'_>, now: Instant) -> Option<SparkplugEvent> {
+        let topic = topic.edge_node().with_kind("CMD");
+        let node = self.nodes.get_or_insert(topic.clone(), EdgeNode::default)?;
+        if node
+            .rebirth_requested_at
+            .is_some_and(|rebirth_requested_at| now.saturating_duration_since(rebirth_requested_at) < REBIRTH_INTERVAL)
+        {
+            return None;
+        }
+        node.rebirth_requested_at = Some(now);
+        let is_repeated = std::mem::replace(&mut node.awaits_birth, true);
+        self.evict();
+        let timestamp = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
+        let (name, datatype) = (Some(REBIRTH.to_owned()), Some(BOOLEAN));
+        let metrics = vec![Metric { name, timestamp, datatype, boolean_value: Some(true), ..Metric::default() }];
+        Some(SparkplugEvent::Rebirth { topic, payload: Payload { timestamp, metrics }.encode_to_vec(), is_repeated })
+    }
+}
+
+/// Returns the birth properties that apply to later data. The quality in a birth describes only the birth's own value,
+/// so it is overridden with the default, "good".
+fn inherited_properties(mut properties: Vec<u8>) -> Vec<u8> {
+    /// The encoded key `Quality` with the Int32 value 192 (good).
+    const GOOD: &[u8] = b"\x0a\x07Quality\x12\x05\x08\x03\x18\xc0\x01";
+    if properties.windows(9).any(|key| GOOD.starts_with(key)) {
+        properties.extend_from_slice(GOOD);
+    }
+    properties
+}
+
+impl Birth {
+    fn new(message: &Payload, bytes: usize) -> Self {
+        let mut birth = Self { bytes, ..Self::default() };
+        for metric in &message.metrics {
+            let Some(name) = &metric.name else { continue };
+            birth.names.extend(metric.alias.map(|alias| (alias, name.clone())));
+            birth.metrics.insert(name.clone(), (metric.datatype, metric.properties.clone().map(inherited_properties)));
+        }
+        birth
+    }
+
+    /// Fills in the name, type and properties of every metric. Returns `false` if a metric has an unknown alias.
+    fn complete(&self, message: &mut Payload) -> Result<bool, Failure> {
+        let mut bytes = 0usize;
+        for metric in &mut message.metrics {
+            // Some libraries send an empty name together with an alias.
+            let name = metric.name.take().filter(|name| !name.is_empty());
+            let Some(name) = name.or_else(|| self.names.get(&metric.alias?).cloned()) else { return Ok(false) };
+            if let Some((datatype, properties)) = self.metrics.get(&name) {
+                metric.datatype = metric.datatype.filter(|datatype| *datatype != 0).or(*datatype);
+                // Append the message's properties, such as its quality, to those of the birth. Protocol Buffers merges
+                // concatenated messages.
+                let own = metric.properties.take();
+                metric.properties = properties.iter().cloned().chain(own).reduce(|all, more| [all, more].concat());
+            }
+            metric.name = Some(name);
+            bytes = bytes.saturating_add(metric.encoded_len());
+            if bytes > COMPLETED_BYTES_MAX {
+                return Err(Failure::too_large_for(COMPLETED_BYTES_MAX));
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Splits a message into payloads that fit the chain's size limit.
+fn data_events(topic: SparkplugTopic<'_>, message: Payload) -> Vec<SparkplugEvent> {
+    let (mut parts, mut bytes) = (Vec::<Payload>::new(), 0usize);
+    for metric in message.metrics {
+        // Include the field's tag and length prefix.
+        let length = metric.encoded_len().saturating_add(4);
+        bytes = bytes.saturating_add(length);
+        match parts.last_mut().filter(|_| bytes <= PART_BYTES_MAX) {
+            Some(part) => part.metrics.push(metric),
+            None => {
+                bytes = length;
+                parts.push(Payload { timestamp: message.timestamp, metrics: vec![metric] });
+            }
+        }
+    }
+    parts
+        .iter()
+        .map(|part| SparkplugEvent::Data { topic: topic.with_kind("DATA"), payload: part.encode_to_vec() })
+        .collect()
+}

@@ -1,0 +1,8 @@
+//! Integration tests of the node library. They share one binary to save link time.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod cluster_ledger;
+mod network;
+mod signer;
+mod snapshot;
+mod snapshot_peers;

@@ -1,0 +1,344 @@
+//! Connection gating: bans, and limits per node, per peer and per IP address.
+//!
+//! ```text
+//! pending ──► IP checks: rate, pending count, ban ──► authenticated ──► peer ban ──► protected? ──► accept
+//!                                                                                      │ no
+//!                                                                                      └─► per-IP, inbound and
+//!                                                                                          outbound limits ──► accept
+//! ```
+//!
+//! Trusted peers and validators are *protected*. They do not count toward the limits for untrusted peers, so untrusted
+//! peers can never displace them.
+use crate::{NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
+use libp2p::{
+    Multiaddr, PeerId,
+    core::{Endpoint, transport::PortUse},
+    swarm::{
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent,
+        ToSwarm, dummy,
+    },
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    net::{IpAddr, Ipv6Addr},
+    task::{Context, Poll},
+    time::{Duration, Instant},
+};
+
+/// The sustained rate and the burst size of new connections from one IP address.
+const PER_ADDRESS_PER_MINUTE: u32 = 120;
+const PER_ADDRESS_BURST: u32 = 60;
+/// The maximum number of unauthenticated connections from one IP address.
+const PENDING_PER_ADDRESS_MAX: usize = 32;
+/// The number of peer bans at one IP address after which the address itself is banned for [`ADDRESS_BAN`].
+const BANS_PER_ADDRESS_MAX: u32 = 4;
+const ADDRESS_BAN: Duration = Duration::from_secs(60);
+
+/// The reason for rejecting a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ConnectionRejection {
+    #[error("banned")]
+    Banned,
+    #[error("connection rate limit exceeded for this IP address")]
+    AddressRate,
+    #[error("too many pending connections")]
+    Pending,
+    #[error("too many connections with this peer")]
+    Peer,
+    #[error("too many connections from this IP address")]
+    Address,
+    #[error("peer limit reached")]
+    Full,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct GatedConnection {
+    peer: PeerId,
+    address: Option<IpAddr>,
+    inbound: bool,
+}
+
+/// The connection policy, implemented as a libp2p behavior.
+#[derive(Debug)]
+pub(crate) struct Gate {
+    inbound_max: usize,
+    outbound_max: usize,
+    per_address_max: usize,
+    trusted: BTreeSet<PeerId>,
+    protected: BTreeSet<PeerId>,
+    banned: BTreeMap<PeerId, Instant>,
+    banned_addresses: BTreeMap<IpAddr, (u32, Instant)>,
+    rates: BTreeMap<IpAddr, RateLimiter>,
+    pending_in: BTreeMap<ConnectionId, Option<IpAddr>>,
+    pending_out: BTreeSet<ConnectionId>,
+    connections: BTreeMap<ConnectionId, GatedConnection>,
+}
+
+impl Gate {
+    pub(crate) fn new(config: &NetworkConfig, trusted: BTreeSet<PeerId>) -> Self {
+        Self {
+            inbound_max: config.inbound_max(),
+            outbound_max: config.outbound_target(),
+            per_address_max: config.max_peers_per_address,
+            trusted,
+            protected: BTreeSet::new(),
+            banned: BTreeMap::new(),
+            banned_addresses: BTreeMap::new(),
+            rates: BTreeMap::new(),
+            pending_in: BTreeMap::new(),
+            pending_out: BTreeSet::new(),
+            connections: BTreeMap::new(),
+        }
+    }
+
+    /// Replaces the set of validator peers.
+    pub(crate) fn protect(&mut self, peers: impl IntoIterator<Item = PeerId>) {
+        self.protected = peers.into_iter().take(limits::PROTECTED_PEERS_MAX).collect();
+    }
+
+    pub(crate) fn trust(&mut self, peer: PeerId) {
+        if self.trusted.len() < limits::PROTECTED_PEERS_MAX {
+            self.trusted.insert(peer);
+        }
+        self.banned.remove(&peer);
+    }
+
+    pub(crate) fn distrust(&mut self, peer: &PeerId) {
+        self.trusted.remove(peer);
+    }
+
+    pub(crate) fn is_protected(&self, peer: &PeerId) -> bool {
+        self.trusted.contains(peer) || self.protected.contains(peer)
+    }
+
+    /// Returns all trusted and validator peers.
+    pub(crate) fn protected(&self) -> impl Iterator<Item = PeerId> + '_ {
+        self.trusted.union(&self.protected).copied()
+    }
+
+    pub(crate) fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
+        self.banned.get(peer).is_some_and(|until| *until > now)
+    }
+
+    /// Bans a peer, and also its IP address after too many bans. An address that a protected peer is connected from is
+    /// never banned.
+    pub(crate) fn ban(&mut self, peer: PeerId, address: Option<IpAddr>, duration: Duration, now: Instant) {
+        let until = now.checked_add(duration).unwrap_or(now);
+        evict_if_full(&mut self.banned, limits::BANS_MAX, |until| *until);
+        self.banned.insert(peer, until);
+        let Some(network) = address.map(network) else { return };
+        let shared = |connection: &GatedConnection| {
+            connection.address.map(self::network) == Some(network) && self.is_protected(&connection.peer)
+        };
+        if self.is_protected(&peer) || self.connections.values().any(shared) {
+            return;
+        }
+        evict_if_full(&mut self.banned_addresses, limits::BANS_MAX, |(_, until)| *until);
+        let (count, until) = self.banned_addresses.entry(network).or_insert((0, now));
+        *count = count.saturating_add(1);
+        if *count >= BANS_PER_ADDRESS_MAX {
+            (*count, *until) = (0, now.checked_add(ADDRESS_BAN).unwrap_or(now));
+        }
+    }
+
+    /// Returns the number of active peer bans.
+    pub(crate) fn bans(&self, now: Instant) -> usize {
+        self.banned.values().filter(|until| **until > now).count()
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.connections.len()
+    }
+
+    /// Returns the number of unauthenticated connections.
+    pub(crate) fn pending(&self) -> usize {
+        self.pending_in.len().saturating_add(self.pending_out.len())
+    }
+
+    /// Returns the number of outbound connections to untrusted peers.
+    pub(crate) fn outbound_untrusted(&self) -> usize {
+        self.connections.values().filter(|conn| !conn.inbound && !self.is_protected(&conn.peer)).count()
+    }
+
+    /// Returns the number of free outbound slots for untrusted peers.
+    pub(crate) fn free_outbound_slots(&self) -> usize {
+        self.outbound_max.saturating_sub(self.outbound_untrusted()).saturating_sub(self.pending_out.len())
+    }
+
+    /// Removes expired bans.
+    pub(crate) fn remove_expired(&mut self, now: Instant) {
+        self.banned.retain(|_, until| *until > now);
+        self.banned_addresses.retain(|_, (count, until)| *count > 0 || *until > now);
+    }
+
+    fn admit_pending(&mut self, address: Option<IpAddr>, now: Instant) -> Result<(), ConnectionRejection> {
+        if self.pending_in.len() >= limits::CONNECTIONS_PENDING_IN_MAX {
+            return Err(ConnectionRejection::Pending);
+        }
+        let Some(network) = address.map(network) else { return Ok(()) };
+        if self.banned_addresses.get(&network).is_some_and(|(_, until)| *until > now) {
+            return Err(ConnectionRejection::Banned);
+        }
+        if self.pending_in.values().filter(|other| **other == Some(network)).count() >= PENDING_PER_ADDRESS_MAX {
+            return Err(ConnectionRejection::Pending);
+        }
+        if self.rates.len() >= limits::BANS_MAX && !self.rates.contains_key(&network) {
+            self.rates.clear();
+        }
+        let rate = self
+            .rates
+            .entry(network)
+            .or_insert_with(|| RateLimiter::new(PER_ADDRESS_PER_MINUTE, PER_ADDRESS_BURST, now));
+        if rate.admit(now) { Ok(()) } else { Err(ConnectionRejection::AddressRate) }
+    }
+
+    fn admit(
+        &self,
+        peer: PeerId,
+        address: Option<IpAddr>,
+        inbound: bool,
+        now: Instant,
+    ) -> Result<(), ConnectionRejection> {
+        if self.is_banned(&peer, now) {
+            return Err(ConnectionRejection::Banned);
+        }
+        if self.connections.values().filter(|conn| conn.peer == peer).count() >= limits::CONNECTIONS_PER_PEER_MAX {
+            return Err(ConnectionRejection::Peer);
+        }
+        if self.is_protected(&peer) {
+            return Ok(());
+        }
+        let untrusted = || self.connections.values().filter(|conn| !self.is_protected(&conn.peer));
+        let network = address.map(network);
+        if inbound
+            && untrusted().filter(|conn| conn.address.map(self::network) == network).count() >= self.per_address_max
+        {
+            return Err(ConnectionRejection::Address);
+        }
+        let slots = if inbound { self.inbound_max } else { self.outbound_max };
+        if untrusted().filter(|conn| conn.inbound == inbound).count() >= slots {
+            return Err(ConnectionRejection::Full);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the key for per-address limits: an IPv4 address, or the /64 prefix that an IPv6 host usually controls.
+fn network(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(_) => address,
+        IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX))),
+    }
+}
+
+/// Evicts the entry that expires first if the map is full.
+fn evict_if_full<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, entries_max: usize, end: impl Fn(&V) -> Instant) {
+    if map.len() >= entries_max {
+        let first = map.iter().min_by_key(|(_, value)| end(value)).map(|(key, _)| key.clone());
+        first.and_then(|key| map.remove(&key));
+    }
+}
+
+fn deny(reason: ConnectionRejection) -> ConnectionDenied {
+    count_rejected(match reason {
+        ConnectionRejection::Banned => "banned",
+        ConnectionRejection::AddressRate => "address-rate",
+        ConnectionRejection::Pending => "pending",
+        ConnectionRejection::Peer => "peer",
+        ConnectionRejection::Address => "address",
+        ConnectionRejection::Full => "full",
+    });
+    ConnectionDenied::new(reason)
+}
+
+impl NetworkBehaviour for Gate {
+    type ConnectionHandler = dummy::ConnectionHandler;
+    type ToSwarm = Infallible;
+
+    fn handle_pending_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        _local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        let address = ip_of(remote);
+        self.admit_pending(address, Instant::now()).map_err(deny)?;
+        self.pending_in.insert(connection, address.map(network));
+        Ok(())
+    }
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        _local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.pending_in.remove(&connection);
+        self.admit(peer, ip_of(remote), true, Instant::now()).map_err(deny)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        _addresses: &[Multiaddr],
+        _role: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        if self.pending_out.len() >= limits::CONNECTIONS_PENDING_OUT_MAX {
+            return Err(deny(ConnectionRejection::Pending));
+        }
+        if let Some(peer) = peer {
+            self.admit(peer, None, false, Instant::now()).map_err(deny)?;
+        }
+        self.pending_out.insert(connection);
+        Ok(Vec::new())
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        _role: Endpoint,
+        _port: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.pending_out.remove(&connection);
+        self.admit(peer, ip_of(address), false, Instant::now()).map_err(deny)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        match event {
+            FromSwarm::ConnectionEstablished(established) => {
+                let address = ip_of(established.endpoint.get_remote_address());
+                let inbound = established.endpoint.is_listener();
+                let connection = GatedConnection { peer: established.peer_id, address, inbound };
+                self.connections.insert(established.connection_id, connection);
+            }
+            FromSwarm::ConnectionClosed(closed) => {
+                self.connections.remove(&closed.connection_id);
+            }
+            FromSwarm::DialFailure(failure) => {
+                self.pending_out.remove(&failure.connection_id);
+            }
+            FromSwarm::ListenFailure(failure) => {
+                self.pending_in.remove(&failure.connection_id);
+            }
+            _ => {}
+        }
+    }
+
+    fn on_connection_handler_event(&mut self, _: PeerId, _: ConnectionId, event: THandlerOutEvent<Self>) {
+        match event {}
+    }
+
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,41 @@
+//! Read-only mapping queries for the rest of the node.
+use super::{bindings, mappings};
+use crate::{Frame, PrecompileError};
+use alloy_primitives::{Address, B256};
+use pervade_semantics::Mapping;
+use std::sync::Arc;
+
+/// A defined mapping. It is immutable, because its ID is the hash of its definition.
+#[derive(Debug, Clone)]
+pub struct StoredMapping {
+    /// The ID of the mapping's model.
+    pub model: B256,
+    /// The compiled mapping.
+    pub mapping: Arc<Mapping>,
+    /// The size of the mapping document in bytes.
+    pub program_bytes: usize,
+}
+
+impl StoredMapping {
+    /// Returns the ID and IRI of each property of the model.
+    pub fn iris(&self) -> impl Iterator<Item = (B256, &str)> {
+        self.mapping.model().properties().iter().map(|property| (property.id, property.iri.as_str()))
+    }
+}
+
+/// Loads a mapping.
+///
+/// # Errors
+/// Returns an error if the mapping does not exist or the state cannot be read.
+pub fn mapping(frame: &mut Frame<'_>, id: B256) -> Result<StoredMapping, PrecompileError> {
+    let found = mappings::load(frame, id)?;
+    Ok(StoredMapping { model: found.model, mapping: found.mapping, program_bytes: found.program_bytes })
+}
+
+/// Returns the mapping that is bound to a contract's event (by topic 0) or function (by selector), or zero.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn binding(frame: &mut Frame<'_>, contract: Address, key: B256) -> Result<B256, PrecompileError> {
+    bindings::binding(frame, contract, key)
+}

@@ -1,0 +1,133 @@
+//! Turns a thing's messages and responses into observations for the Things precompile.
+//!
+//! The chain either decodes the raw payload itself, or validates observations that gateways decoded.
+//!
+//! ```text
+//! raw payload ────────────read───┐
+//!                                ├──► observations ──record──► the thing's latest values, Observed
+//! encoded by gateways ────decode─┘
+//! ```
+use super::{
+    ISemantics, MAPPINGS,
+    errors::metered,
+    mappings::{self, LoadedMapping},
+    observations::{record_all, to_abi},
+};
+use crate::{Frame, PrecompileError, prices};
+use alloy_primitives::{B256, Bytes};
+use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_semantics::{DecodedPayload, Observation, Property, ValueKind, limits::OBSERVATIONS_MAX, prices as work};
+
+/// A compiled mapping that decodes a thing's payloads.
+#[derive(Clone)]
+pub(crate) struct PayloadDecoder(LoadedMapping);
+
+impl PayloadDecoder {
+    /// Loads the mapping with this ID.
+    ///
+    /// # Errors
+    /// Reverts with `UnknownMapping` if it does not exist.
+    pub(crate) fn load(frame: &mut Frame<'_>, mapping: B256) -> Result<Self, PrecompileError> {
+        mappings::load(frame, mapping).map(Self)
+    }
+
+    /// Returns the ID of the mapping's model.
+    pub(crate) fn model(&self) -> B256 {
+        self.0.model
+    }
+
+    /// Decodes a thing's payload. Observations without a timestamp get `default_time_ms`.
+    ///
+    /// # Errors
+    /// Reverts if the mapping rejects the payload.
+    pub(crate) fn read(
+        &self,
+        frame: &mut Frame<'_>,
+        thing: B256,
+        payload: &[u8],
+        default_time_ms: u64,
+    ) -> Result<DecodedPayload, PrecompileError> {
+        metered(frame, |meter| self.0.mapping.read(thing, payload, default_time_ms, meter))
+    }
+
+    /// Decodes the `abi.encode(ISemantics.Observation[])` that gateways produced from a payload.
+    ///
+    /// Returns `None` if the encoding is malformed or an observation is not canonical.
+    ///
+    /// # Errors
+    /// Returns an error if the call runs out of gas.
+    pub(crate) fn decode(
+        &self,
+        frame: &mut Frame<'_>,
+        encoded: &[u8],
+    ) -> Result<Option<Vec<Observation>>, PrecompileError> {
+        frame.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
+        let config = AbiDecoderConfig::new().strict(true);
+        let decoded = <(sol_data::Array<ISemantics::Observation>,)>::abi_decode_params_with_config(encoded, config);
+        let Ok((list,)) = decoded else { return Ok(None) };
+        if list.len() > OBSERVATIONS_MAX {
+            return Ok(None);
+        }
+        let properties = self.0.mapping.model().properties();
+        let mut observations = Vec::with_capacity(list.len());
+        for observed in list {
+            // Each observation needs a linear search through the model's properties.
+            frame.charge(work::STEP)?;
+            let Some(observation) = canonical(observed, properties) else { return Ok(None) };
+            observations.push(observation);
+        }
+        Ok(Some(observations))
+    }
+
+    /// Stores observations as the thing's latest values with their trust level, and emits `Observed` and
+    /// `ValueRejected`.
+    ///
+    /// # Errors
+    /// Returns an error if the call runs out of gas.
+    pub(crate) fn record(
+        &self,
+        frame: &mut Frame<'_>,
+        thing: B256,
+        decoded: &DecodedPayload,
+        payload_hash: B256,
+        trust_level: u8,
+    ) -> Result<(), PrecompileError> {
+        record_all(frame, thing, &self.0, decoded, payload_hash, trust_level)
+    }
+}
+
+/// Returns whether a mapping with this ID exists.
+///
+/// # Errors
+/// Returns an error if the call runs out of gas.
+pub(crate) fn is_defined(frame: &mut Frame<'_>, mapping: B256) -> Result<bool, PrecompileError> {
+    let slot = frame.mapping(MAPPINGS, mapping)?;
+    Ok(!frame.load(SEMANTICS_ADDRESS, slot)?.is_zero())
+}
+
+/// Returns `abi.encode(ISemantics.Observation[])`.
+///
+/// # Errors
+/// Returns an error if the call runs out of gas.
+pub(crate) fn encode(frame: &mut Frame<'_>, observations: &[Observation]) -> Result<Bytes, PrecompileError> {
+    let list: Vec<_> = observations.iter().cloned().map(to_abi).collect();
+    let encoded = (list,).abi_encode_params();
+    frame.charge_words(encoded.len(), prices::ABI_WORD_GAS)?;
+    Ok(encoded.into())
+}
+
+fn canonical(observed: ISemantics::Observation, properties: &[Property]) -> Option<Observation> {
+    let property = properties.iter().find(|property| property.id == observed.property)?;
+    let observation = Observation {
+        subject: observed.subject,
+        property: observed.property,
+        kind: *ValueKind::ALL.get(usize::from(observed.kind as u8))?,
+        number: observed.number,
+        exponent: observed.exponent,
+        data: observed.data.to_vec(),
+        unit: observed.unit,
+        time_ms: observed.timeMs,
+    };
+    observation.is_canonical(property).then_some(observation)
+}

@@ -1,0 +1,179 @@
+//! Read-only queries about things and requests for the rest of the node.
+use super::{
+    IThings::{gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall},
+    Result,
+    entry::Thing,
+    registry,
+    requests::{self as stored, ContentRange, RequestSource},
+    scheduler,
+};
+use crate::Frame;
+use alloy_primitives::{Address, B256, Bytes, U256};
+
+/// A registered thing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ThingRecord {
+    /// The thing's ID, which is a URI.
+    pub id: String,
+    /// The owner.
+    pub owner: Address,
+    /// The number of times the thing has been registered.
+    pub generation: u64,
+    /// The `IThings.KeyType`.
+    pub key_type: u8,
+    /// The public key, as it was registered.
+    pub key: Bytes,
+    /// The Thing Description in JSON.
+    pub description: Bytes,
+    /// The gateways that currently serve the thing.
+    pub gateways: Vec<Address>,
+    /// The minimum `IThings.TrustLevel`.
+    pub trust_level: u8,
+    /// The fleet, if the thing is an instance.
+    pub fleet: Option<B256>,
+    /// Whether the thing's last message was a death certificate.
+    pub is_offline: bool,
+}
+
+/// A request and its current status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestRecord {
+    /// The contract that created the request.
+    pub requester: Address,
+    /// The target thing.
+    pub thing: B256,
+    /// The `IThings.Operation`.
+    pub operation: u8,
+    /// The name of the affordance in the Thing Description.
+    pub affordance: String,
+    /// The input in JSON, or empty.
+    pub input: Bytes,
+    /// The mapping that decodes the response, or zero for the raw bytes.
+    pub mapping_id: B256,
+    /// The `IThings.Aggregation`.
+    pub aggregation: u8,
+    /// The last time at which a report is accepted, in Unix seconds.
+    pub deadline: u64,
+    /// The timestamp of the block that created the request, in Unix seconds.
+    pub created: u64,
+    /// The maximum number of attempts that a gateway may make.
+    pub max_attempts: u8,
+    /// The maximum size of the result in bytes.
+    pub max_result_bytes: u32,
+    /// The `IThings.Status`.
+    pub status: u8,
+    /// The failure code, or 0.
+    pub code: u16,
+    /// The keccak256 hash of the result.
+    pub result_hash: B256,
+    /// The thing's gateways at the time the request was created.
+    pub gateways: Vec<Address>,
+    /// The Contract Database provider that must also verify the response. If set, gateways report the raw response even
+    /// if there is a mapping.
+    pub provider: Option<B256>,
+    /// The requested content, if any. Blocks that prove the content settle the request.
+    pub content: Option<ContentRange>,
+}
+
+/// Returns a registered thing or fleet.
+///
+/// # Errors
+/// Returns an error if it is not registered or the state cannot be read.
+pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
+    let found = registry::thing_of(frame, thingOfCall { thing: id })?;
+    let gateways = registry::gateways_of(frame, gatewaysOfCall { thing: id })?;
+    let entry = Thing::load_any(frame, id)?;
+    Ok(ThingRecord {
+        id: found.id,
+        owner: found.owner,
+        generation: found.generation,
+        key_type: found.keyType as u8,
+        key: found.key,
+        description: found.description,
+        gateways,
+        trust_level: entry.trust_level() as u8,
+        fleet: entry.fleet(),
+        is_offline: entry.is_offline(),
+    })
+}
+
+/// Returns the name of the thing whose description hash is stored in `slot`.
+///
+/// Returns `None` for any other slot. It also returns `None` for a transferred thing without a key, because its name
+/// cannot be derived from the state.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn described_at(frame: &mut Frame<'_>, slot: U256) -> Result<Option<B256>> {
+    registry::described_at(frame, slot)
+}
+
+/// Returns a request.
+///
+/// # Errors
+/// Returns an error if it does not exist or the state cannot be read.
+pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
+    let found = stored::request_of(frame, requestOfCall { requestId: id })?;
+    let status = stored::status_of(frame, statusOfCall { requestId: id })?;
+    let arguments = found.request_;
+    let (provider, content) = match stored::source_of(frame, id)? {
+        RequestSource::Thing => (None, None),
+        RequestSource::Provider(provider) => (Some(provider), None),
+        RequestSource::Content(range) => (None, Some(range)),
+    };
+    Ok(RequestRecord {
+        requester: found.requester,
+        thing: arguments.thing,
+        operation: arguments.operation as u8,
+        affordance: arguments.affordance,
+        input: arguments.input,
+        mapping_id: arguments.mappingId,
+        aggregation: arguments.aggregation as u8,
+        deadline: arguments.deadline,
+        created: found.created,
+        max_attempts: arguments.maxAttempts,
+        max_result_bytes: arguments.maxResultBytes,
+        status: status.status as u8,
+        code: status.code,
+        result_hash: status.resultHash,
+        gateways: stored::gateways_of(frame, id)?,
+        provider,
+        content,
+    })
+}
+
+/// Returns a page of a thing's open requests, oldest first, and the cursor of the next page (zero at the end).
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn requests(frame: &mut Frame<'_>, (thing, cursor, limit): (B256, U256, usize)) -> Result<(Vec<U256>, U256)> {
+    let page = stored::pending(frame, pendingCall { thing, cursor, limit: U256::from(limit) })?;
+    Ok((page.requestIds, page.next))
+}
+
+/// Returns a page of a gateway's open requests, newest first, and the `before` of the next page (zero at the end).
+///
+/// The page has at most `limit` requests with IDs below `before`, where zero means no bound. `now` is the block
+/// timestamp. The scan is bounded, so a page can be empty although another page follows.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn requests_of_gateway(
+    frame: &mut Frame<'_>,
+    gateway: Address,
+    (before, limit, now): (U256, usize, u64),
+) -> Result<(Vec<U256>, U256)> {
+    stored::of_gateway(frame, gateway, before, limit, now)
+}
+
+/// Returns the Unix time at which the next scheduled call is due, 0 if one is already queued, or `None` if there is
+/// none.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn next_due_time(frame: &mut Frame<'_>) -> Result<Option<u64>> {
+    match scheduler::is_due(frame)? {
+        true => Ok(Some(0)),
+        false => scheduler::next_time(frame),
+    }
+}

@@ -1,0 +1,290 @@
+//! The life cycle of a request, from its creation to its callback.
+//!
+//! ```text
+//! Pending, Queued --report--> Settled --callback--> Fulfilled | Failed
+//!        |                       ^                 \-> Parked --retryCallback--> Settled
+//!        |--deadline--> Expired  '- the callback is a scheduled call
+//!        '--cancel----> Canceled
+//! ```
+//!
+//! Creating a request reserves its maximum cost: the callback's gas at `maxFeePerGas`, plus the fetch fee. The report
+//! distributes the fee, and the callback pays for the gas that it uses. The rest is released when the request ends.
+mod aggregation;
+mod create;
+mod list;
+mod record;
+mod report;
+mod response;
+mod source;
+
+pub(crate) use create::fetch;
+pub(super) use create::{quote, request};
+pub(super) use list::{of_gateway, pending};
+pub(super) use record::Request;
+pub(super) use report::report;
+pub use source::ContentRange;
+pub(crate) use source::RequestSource;
+
+use super::{
+    CALLBACK_OVERHEAD_GAS_WORST,
+    IThings::{self, Status},
+    Result, balances, custom,
+    queue::{self, ScheduledCall},
+    quotas,
+    signatures::{digest_in, signer},
+    wheel,
+};
+use crate::{
+    Frame, PrecompileError,
+    error::{limit_exceeded, not_authorized},
+    governance::{self, Parameter},
+};
+use alloy_primitives::{Address, Bytes, U256};
+use alloy_sol_types::SolValue;
+use pervade_chainspec::params::{CALLBACK_GAS_MAX, THINGS_ADDRESS};
+use pervade_contracts::{Custody, IPrecompile::Limit};
+use record::Callback;
+
+/// The failure code of a request whose deadline passed.
+pub(super) const TIMEOUT: u16 = 1;
+/// The failure code of a result that exceeds `maxResultBytes`.
+pub(super) const TOO_LARGE: u16 = 5;
+/// The failure code of a request whose gateways cannot reach a quorum.
+pub(super) const NO_QUORUM: u16 = 6;
+/// The failure code of a response that the mapping rejects.
+pub(super) const MAPPING_FAILED: u16 = 8;
+/// The highest failure code.
+pub(super) const CODE_MAX: u16 = 9;
+
+fn wrong_status(status: Status) -> PrecompileError {
+    custom(&IThings::WrongStatus { status })
+}
+
+fn transition(frame: &mut Frame<'_>, request: &mut Request, status: Status) -> Result<()> {
+    request.set_status(frame, status)?;
+    let (code, hash) = request.outcome(frame)?;
+    let event = IThings::StatusChanged { requestId: request.id, status, code, resultHash: hash };
+    frame.emit(THINGS_ADDRESS, &event)
+}
+
+/// Ends the request's reservation, of which `spent` is debited.
+fn release(frame: &mut Frame<'_>, request: &Request, spent: U256) -> Result<()> {
+    let reserved = request.reserved(frame)?;
+    balances::release(frame, request.requester(), reserved, spent)?;
+    request.set_reserved(frame, U256::ZERO)
+}
+
+pub(super) fn cancel(frame: &mut Frame<'_>, call: IThings::cancelCall) -> Result<IThings::cancelReturn> {
+    let mut request = Request::load(frame, call.requestId)?;
+    let caller = frame.call().caller;
+    if request.requester() != caller {
+        return Err(not_authorized(caller));
+    }
+    if !request.is_open() {
+        return Err(wrong_status(request.status()));
+    }
+    list::close(frame, &request)?;
+    release(frame, &request, U256::ZERO)?;
+    transition(frame, &mut request, Status::Canceled)?;
+    Ok(IThings::cancelReturn {})
+}
+
+pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<IThings::queueReturn> {
+    let mut request = Request::load(frame, call.requestId)?;
+    if request.status() != Status::Pending {
+        return Err(wrong_status(request.status()));
+    }
+    let digest = digest_in(frame, &Custody { requestId: call.requestId })?;
+    let gateways = request.gateways(frame)?;
+    match signer(frame, digest, &call.signature)? {
+        Some(gateway) if gateways.contains(&gateway) => {}
+        _ => return Err(custom(&IThings::InvalidProof {})),
+    }
+    transition(frame, &mut request, Status::Queued)?;
+    Ok(IThings::queueReturn {})
+}
+
+pub(super) fn retry_callback(
+    frame: &mut Frame<'_>,
+    call: IThings::retryCallbackCall,
+) -> Result<IThings::retryCallbackReturn> {
+    let request = parked(frame, call.requestId)?;
+    let caller = frame.call().caller;
+    // Every retry costs the requester gas, so only the requester may ask for one.
+    if caller != request.requester() {
+        return Err(not_authorized(caller));
+    }
+    repeat_callback(frame, request)?;
+    Ok(IThings::retryCallbackReturn {})
+}
+
+/// Retries a callback with a higher gas limit.
+pub(super) fn retry_callback_with_gas(
+    frame: &mut Frame<'_>,
+    call: IThings::retryCallbackWithGasCall,
+) -> Result<IThings::retryCallbackWithGasReturn> {
+    let request = parked(frame, call.requestId)?;
+    if call.callbackGas > CALLBACK_GAS_MAX {
+        return Err(limit_exceeded(Limit::CallbackGas, CALLBACK_GAS_MAX));
+    }
+    if u64::from(call.callbackGas) < request.callback_gas(frame)? {
+        // Otherwise any account could make the next retry fail too.
+        return Err(custom(&IThings::InvalidRequest { fault: IThings::RequestFault::LowerCallbackGas }));
+    }
+    request.set_callback_gas(frame, call.callbackGas)?;
+    let (caller, value) = (frame.call().caller, frame.call().value);
+    // A third party must not spend the requester's funds.
+    let price = request.callback_price(frame)?;
+    if caller != request.requester() && value < price {
+        return Err(custom(&IThings::Underfunded { needed: price }));
+    }
+    balances::fund(frame, request.requester(), value)?;
+    repeat_callback(frame, request)?;
+    Ok(IThings::retryCallbackWithGasReturn {})
+}
+
+fn parked(frame: &mut Frame<'_>, id: U256) -> Result<Request> {
+    let request = Request::load(frame, id)?;
+    match request.status() {
+        // Its expiry may already be planned in this block, with too little gas for a callback.
+        Status::Parked if is_retention_over(frame, &request)? => Err(wrong_status(Status::Expired)),
+        Status::Parked => Ok(request),
+        status => Err(wrong_status(status)),
+    }
+}
+
+/// Returns whether the retention period of a parked request has ended.
+fn is_retention_over(frame: &mut Frame<'_>, request: &Request) -> Result<bool> {
+    Ok(frame.call().block_timestamp > request.parked_until(frame)?)
+}
+
+fn repeat_callback(frame: &mut Frame<'_>, mut request: Request) -> Result<()> {
+    let wei = request.callback_price(frame)?;
+    balances::reserve(frame, request.requester(), wei)?;
+    request.set_reserved(frame, wei)?;
+    request.set_callback(frame, Callback::Result)?;
+    transition(frame, &mut request, Status::Settled)?;
+    queue::push(frame, request.requester(), ScheduledCall::Request(request.id))
+}
+
+/// Returns the gas limit and maximum gas price of the request's scheduled call, or `None` if nothing is left to do.
+pub(super) fn due(frame: &mut Frame<'_>, id: U256) -> Result<Option<(u64, U256)>> {
+    let Some(request) = Request::find(frame, id)? else { return Ok(None) };
+    match request.status() {
+        Status::Settled => Ok(Some((request.callback_gas(frame)?, request.max_fee(frame)?))),
+        Status::Expired if request.callback() != Callback::None => {
+            Ok(Some((request.callback_gas(frame)?, request.max_fee(frame)?)))
+        }
+        // The request was parked again after this queue entry was created.
+        Status::Parked if !is_retention_over(frame, &request)? => Ok(None),
+        // Expiring a request is free.
+        Status::Pending | Status::Queued | Status::Parked => Ok(Some((0, U256::MAX))),
+        _ => Ok(None),
+    }
+}
+
+/// Starts the request's system transaction. Returns the calldata for the requester if there is a callback to run.
+pub(super) fn start_call(frame: &mut Frame<'_>, id: U256) -> Result<Option<(Request, Bytes)>> {
+    let Some(mut request) = Request::find(frame, id)? else { return Ok(None) };
+    match request.status() {
+        Status::Pending | Status::Queued => {
+            list::close(frame, &request)?;
+            request.set_outcome(frame, TIMEOUT, &[])?;
+            let callback = if request.on_failure(frame)?.is_zero() { Callback::None } else { Callback::Failure };
+            request.set_callback(frame, callback)?;
+            transition(frame, &mut request, Status::Expired)?;
+            match callback {
+                Callback::None => release(frame, &request, U256::ZERO)?,
+                _ => queue::push(frame, request.requester(), ScheduledCall::Request(id))?,
+            }
+            return Ok(None);
+        }
+        Status::Parked if !is_retention_over(frame, &request)? => return Ok(None),
+        Status::Parked => {
+            request.drop_result(frame)?;
+            transition(frame, &mut request, Status::Expired)?;
+            return Ok(None);
+        }
+        _ => {}
+    }
+    let (code, _) = request.outcome(frame)?;
+    let input = match request.callback() {
+        Callback::Result => {
+            let mut input = request.on_result(frame)?.to_vec();
+            let result = request.result(frame)?;
+            frame.charge_words(result.len(), crate::prices::ABI_WORD_GAS)?;
+            input.extend((id, result).abi_encode_params());
+            input
+        }
+        Callback::Failure => {
+            let mut input = request.on_failure(frame)?.to_vec();
+            input.extend((id, U256::from(code)).abi_encode_params());
+            input
+        }
+        Callback::None => return Ok(None),
+    };
+    Ok(Some((request, input.into())))
+}
+
+/// Finishes the request's system transaction. `wei` is the cost of its gas. Returns the part that the reservation
+/// covered.
+pub(super) fn finish_call(frame: &mut Frame<'_>, id: U256, succeeded: bool, wei: U256, gas_used: u64) -> Result<U256> {
+    let mut request = Request::load(frame, id)?;
+    let worst = CALLBACK_OVERHEAD_GAS_WORST.saturating_add(request.callback_gas(frame)?);
+    quotas::give_back(frame, request.requester(), worst.saturating_sub(gas_used))?;
+    let paid = wei.min(request.reserved(frame)?);
+    release(frame, &request, paid)?;
+    let callback = request.callback();
+    request.set_callback(frame, Callback::None)?;
+    match (callback, succeeded) {
+        // An expired request stays expired, whether or not its callback succeeded.
+        (Callback::Failure, _) if request.status() == Status::Expired => {}
+        (Callback::Failure, _) => transition(frame, &mut request, Status::Failed)?,
+        (_, true) => transition(frame, &mut request, Status::Fulfilled)?,
+        (_, false) => park(frame, &mut request)?,
+    }
+    Ok(paid)
+}
+
+fn park(frame: &mut Frame<'_>, request: &mut Request) -> Result<()> {
+    let number = frame.call().block_number;
+    let retention = governance::value_at(frame, Parameter::ParkedSeconds, number)?;
+    let until = frame.call().block_timestamp.saturating_add(retention).min(wheel::TIME_MAX.saturating_sub(1));
+    request.set_parked_until(frame, until)?;
+    wheel::put(frame, until.saturating_add(1), request.requester(), ScheduledCall::Request(request.id))?;
+    transition(frame, request, Status::Parked)
+}
+
+pub(super) fn request_of(frame: &mut Frame<'_>, call: IThings::requestOfCall) -> Result<IThings::requestOfReturn> {
+    let request = Request::load(frame, call.requestId)?;
+    Ok(IThings::requestOfReturn {
+        requester: request.requester(),
+        request_: request.to_abi(frame)?,
+        created: request.created(frame)?,
+    })
+}
+
+/// Returns the data source of a request.
+pub(super) fn source_of(frame: &mut Frame<'_>, id: U256) -> Result<RequestSource> {
+    Request::load(frame, id)?.source(frame)
+}
+
+/// Returns the gateways that a request was created with.
+pub(super) fn gateways_of(frame: &mut Frame<'_>, id: U256) -> Result<Vec<Address>> {
+    Request::load(frame, id)?.gateways(frame)
+}
+
+pub(super) fn status_of(frame: &mut Frame<'_>, call: IThings::statusOfCall) -> Result<IThings::statusOfReturn> {
+    let request = Request::load(frame, call.requestId)?;
+    let (code, hash) = request.outcome(frame)?;
+    Ok(IThings::statusOfReturn { status: request.status(), code, resultHash: hash })
+}
+
+pub(super) fn result_of(frame: &mut Frame<'_>, call: IThings::resultOfCall) -> Result<Bytes> {
+    Request::load(frame, call.requestId)?.result(frame)
+}
+
+/// Returns the maximum cost of a callback in wei.
+fn callback_price(gas: u64, max_fee: U256) -> U256 {
+    U256::from(CALLBACK_OVERHEAD_GAS_WORST.saturating_add(gas)).saturating_mul(max_fee)
+}

@@ -1,0 +1,327 @@
+//! Tests of things without a key: their IDs, and gateway attestation of their messages.
+use super::{
+    CONTRACT, Device, OTHER, OWNER, RELAYER, harness, mapped_responses::define, revert_of, send, trigger,
+    triggers::run_scheduled,
+};
+use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
+use alloy_sol_types::{SolEvent, SolValue};
+use pervade_chainspec::params::{SAME_MESSAGE_SECONDS, SEMANTICS_ADDRESS};
+use pervade_contracts::{
+    IPrecompile, ISemantics,
+    IThings::{self, KeyType, TriggerKind, TrustLevel},
+    OFFLINE_MAPPING,
+};
+use pervade_evm_ext::test_utils::{Harness, START};
+
+const NOW_MS: u64 = START * 1_000;
+pub(super) const GATEWAYS: [Address; 4] =
+    [RELAYER, Address::repeat_byte(0xd2), Address::repeat_byte(0xd3), Address::repeat_byte(0xd4)];
+
+fn without_key(id: &str) -> IThings::registerCall {
+    let device = Device { id: id.to_owned(), signer: Device::new(1).signer };
+    IThings::registerCall {
+        keyType: KeyType::None,
+        key: Bytes::new(),
+        possession: Bytes::new(),
+        ..device.registration(OWNER)
+    }
+}
+
+/// Registers a sensor without a key and assigns these gateways to it.
+fn sensor(harness: &mut Harness, gateways: &[Address], minimum: TrustLevel) -> B256 {
+    let thing = send(harness, OWNER, &without_key("urn:example:cellar")).unwrap();
+    send(harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: gateways.to_vec() }).unwrap();
+    send(harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum }).unwrap();
+    thing
+}
+
+pub(super) fn message(thing: B256, mapping: B256, payload: &str) -> IThings::Message {
+    IThings::Message {
+        thing,
+        sequence: 9,
+        observedAtMs: NOW_MS - 1_000,
+        mappingId: mapping,
+        payload: payload.as_bytes().to_vec().into(),
+        signature: Bytes::new(),
+    }
+}
+
+/// Publishes an unsigned message as a gateway. Returns the result code and, if the message took effect, its trust
+/// level.
+pub(super) fn attest(harness: &mut Harness, gateway: Address, message: &IThings::Message) -> (u16, Option<TrustLevel>) {
+    let codes = send(harness, gateway, &IThings::publishBatchCall { messages: vec![message.clone()] }).unwrap();
+    let events = harness.logs.iter().filter_map(|log| IThings::GatewayAttested::decode_log(log).ok());
+    let counted = events.map(|event| event.trustLevel).find(|trust_level| *trust_level != TrustLevel::None);
+    (codes[0], counted)
+}
+
+fn latest(harness: &mut Harness, thing: B256, model: B256) -> Option<(i64, u64, u8)> {
+    let property = keccak256("urn:temperature");
+    let call = ISemantics::latestCall { source: thing, subject: thing, model, property };
+    let latest = harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &call).ok()?;
+    let call = ISemantics::trustLevelOfCall { source: thing, subject: thing, model, property };
+    let trust_level = harness.send(OWNER, SEMANTICS_ADDRESS, U256::ZERO, &call).unwrap();
+    Some((latest.number.as_i64(), latest.timeMs, trust_level as u8))
+}
+
+const PROGRAM: &str = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "Cel"}]}"#;
+
+#[test]
+fn keyless_thing_id_is_scoped_to_registering_account() {
+    let mut harness = harness();
+    let call = without_key("urn:example:cellar");
+    let thing = send(&mut harness, OWNER, &call).unwrap();
+    assert_eq!(thing, keccak256((OWNER, "urn:example:cellar".to_owned()).abi_encode_params()));
+    let others = send(&mut harness, OTHER, &call).unwrap();
+    assert_ne!(others, thing);
+    let found = send(&mut harness, OTHER, &IThings::thingOfCall { thing }).unwrap();
+    assert_eq!((found.id.as_str(), found.owner, found.keyType), ("urn:example:cellar", OWNER, KeyType::None));
+    // Only the last owner can register it again.
+    send(&mut harness, OWNER, &IThings::transferThingCall { thing, owner: OTHER }).unwrap();
+    send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
+    assert!(revert_of(&mut harness, OWNER, &call).is(&IPrecompile::NotAuthorized { caller: OWNER }));
+    for wrong in [
+        IThings::registerCall { key: Device::new(1).key(), ..without_key("urn:x:1") },
+        IThings::registerCall { possession: vec![1; 65].into(), ..without_key("urn:x:1") },
+    ] {
+        assert!(revert_of(&mut harness, OWNER, &wrong).is(&IThings::InvalidProof {}));
+    }
+}
+
+#[test]
+fn last_owner_can_reregister_retired_keyless_thing() {
+    let mut harness = harness();
+    let thing = send(&mut harness, OWNER, &without_key("urn:example:cellar")).unwrap();
+    let named = |id: &str, name: B256| IThings::registerCall { possession: name.into(), ..without_key(id) };
+    let again = named("urn:example:cellar", thing);
+    send(&mut harness, OWNER, &IThings::transferThingCall { thing, owner: OTHER }).unwrap();
+    assert!(revert_of(&mut harness, OTHER, &again).is(&IPrecompile::NotAuthorized { caller: OTHER }), "not retired");
+    send(&mut harness, OTHER, &IThings::retireCall { thing }).unwrap();
+    for unauthorized in [OWNER, RELAYER] {
+        assert!(revert_of(&mut harness, unauthorized, &again).is(&IPrecompile::NotAuthorized { caller: unauthorized }));
+    }
+    // Rejected: another ID under this hash, and an unused hash that belongs to the namespace of things with keys.
+    for wrong in [named("urn:example:attic", thing), named("urn:example:attic", keccak256("urn:example:attic"))] {
+        assert!(revert_of(&mut harness, OTHER, &wrong).is(&IThings::InvalidProof {}));
+    }
+    assert_eq!(send(&mut harness, OTHER, &again).unwrap(), thing);
+    let found = send(&mut harness, OWNER, &IThings::thingOfCall { thing }).unwrap();
+    assert_eq!((found.id.as_str(), found.owner, found.generation), ("urn:example:cellar", OTHER, 2));
+}
+
+#[test]
+fn attestation_requires_assigned_gateway_and_owner_consent() {
+    let mut harness = harness();
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::None);
+    let unsigned = message(thing, B256::ZERO, "21.5");
+    assert_eq!(attest(&mut harness, RELAYER, &unsigned), (4, None), "the owner has not enabled gateway attestation");
+    send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Device }).unwrap();
+    assert_eq!(attest(&mut harness, RELAYER, &unsigned), (4, None));
+    send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }).unwrap();
+    assert_eq!(attest(&mut harness, OWNER, &unsigned), (4, None), "the sender is not an assigned gateway");
+    assert_eq!(attest(&mut harness, RELAYER, &unsigned), (0, Some(TrustLevel::Gateway)));
+    let signed = IThings::Message { signature: vec![1; 65].into(), ..unsigned };
+    assert_eq!(attest(&mut harness, RELAYER, &signed), (4, None), "the thing has no key");
+    let call = IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::None };
+    assert!(revert_of(&mut harness, RELAYER, &call).is(&IPrecompile::NotAuthorized { caller: RELAYER }));
+}
+
+#[test]
+fn attested_message_sets_latest_value_and_trust_level() {
+    let mut harness = harness();
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    assert_eq!(
+        attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 21.5}"#)),
+        (0, Some(TrustLevel::Gateway))
+    );
+    assert_eq!(latest(&mut harness, thing, model), Some((215, NOW_MS - 1_000, TrustLevel::Gateway as u8)));
+    assert_eq!(
+        attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 2"#)),
+        (5, None),
+        "the mapping cannot decode the payload"
+    );
+    // Repeating the same value creates a new message.
+    let later = IThings::Message { observedAtMs: NOW_MS, ..message(thing, mapping, r#"{"t": 21.5}"#) };
+    assert_eq!(attest(&mut harness, RELAYER, &later), (0, Some(TrustLevel::Gateway)));
+    assert_eq!(latest(&mut harness, thing, model), Some((215, NOW_MS, TrustLevel::Gateway as u8)));
+}
+
+#[test]
+fn one_malicious_gateway_of_four_cannot_affect_quorum() {
+    let mut harness = harness();
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
+    let forged = message(thing, mapping, r#"{"t": 99}"#);
+    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
+    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
+    assert_eq!(attest(&mut harness, GATEWAYS[3], &forged), (0, None));
+    assert_eq!(latest(&mut harness, thing, model), None);
+    // The malicious gateway's timestamp is also ignored.
+    let genuine = message(thing, mapping, r#"{"t": 20}"#);
+    let ahead = IThings::Message { observedAtMs: NOW_MS + 30_000, ..genuine.clone() };
+    assert_eq!(attest(&mut harness, GATEWAYS[3], &ahead), (0, None));
+    assert_eq!(attest(&mut harness, GATEWAYS[0], &genuine), (0, None));
+    assert_eq!(attest(&mut harness, GATEWAYS[1], &genuine), (0, Some(TrustLevel::Quorum)));
+    assert_eq!(attest(&mut harness, GATEWAYS[2], &genuine), (0, None), "the quorum was already reached");
+    assert_eq!(latest(&mut harness, thing, model), Some((200, NOW_MS, TrustLevel::Quorum as u8)));
+}
+
+#[test]
+fn duplicate_from_second_gateway_is_ignored_within_window() {
+    let mut harness = harness();
+    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Gateway);
+    let unsigned = message(thing, B256::ZERO, "open");
+    assert_eq!(attest(&mut harness, GATEWAYS[0], &unsigned), (0, Some(TrustLevel::Gateway)));
+    assert_eq!(attest(&mut harness, GATEWAYS[1], &unsigned), (0, None));
+    harness.next_block(SAME_MESSAGE_SECONDS + 1);
+    assert_eq!(attest(&mut harness, GATEWAYS[1], &unsigned), (0, Some(TrustLevel::Gateway)));
+}
+
+#[test]
+fn trigger_ignores_messages_below_its_trust_level() {
+    let (mut harness, device) = (harness(), Device::new(7));
+    device.register(&mut harness);
+    let thing = device.thing();
+    let grant = IThings::grantCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX };
+    send(&mut harness, OWNER, &grant).unwrap();
+    send(&mut harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![RELAYER] }).unwrap();
+    send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }).unwrap();
+    let on_message = IThings::Trigger { thing, property: B256::ZERO, ..trigger(TriggerKind::Published) };
+    let any = send(&mut harness, CONTRACT, &IThings::createTriggerCall { trigger: on_message.clone() }).unwrap();
+    let call = IThings::createTriggerWithTrustLevelCall { trigger: on_message, minimum: TrustLevel::Device };
+    let strict = send(&mut harness, CONTRACT, &call).unwrap();
+    let minimum = send(&mut harness, OTHER, &IThings::triggerTrustLevelOfCall { triggerId: strict }).unwrap();
+    assert_eq!(minimum, TrustLevel::Device);
+    attest(&mut harness, RELAYER, &message(thing, B256::ZERO, "open"));
+    assert_eq!(run_scheduled(&mut harness), [any.to::<u64>()]);
+    let signed = device.message(1, 1, NOW_MS, b"open");
+    send(&mut harness, RELAYER, &IThings::publishCall { message: signed }).unwrap();
+    assert_eq!(run_scheduled(&mut harness), [any.to::<u64>(), strict.to::<u64>()]);
+}
+
+#[test]
+fn attested_reading_fires_threshold_trigger() {
+    let mut harness = harness();
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    let grant = IThings::grantCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX };
+    send(&mut harness, OWNER, &grant).unwrap();
+    let above = IThings::Trigger {
+        thing,
+        model,
+        property: keccak256("urn:temperature"),
+        threshold: I256::try_from(30).unwrap(),
+        ..trigger(TriggerKind::Threshold)
+    };
+    send(&mut harness, CONTRACT, &IThings::createTriggerCall { trigger: above }).unwrap();
+    attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 29}"#));
+    assert_eq!(run_scheduled(&mut harness), Vec::<u64>::new());
+    attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 31}"#));
+    assert_eq!(run_scheduled(&mut harness), [1]);
+    // Each excursion above the threshold fires once, even if its values arrive out of order.
+    for (degrees, after_ms, alarms) in [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 0), (20, 5, 0), (34, 4, 1)] {
+        let mut unsigned = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
+        unsigned.observedAtMs = unsigned.observedAtMs.strict_add_signed(after_ms);
+        attest(&mut harness, RELAYER, &unsigned);
+        assert_eq!(run_scheduled(&mut harness).len(), alarms, "{degrees} after {after_ms} ms");
+    }
+}
+
+#[test]
+fn quorum_counts_each_message_once_despite_malicious_and_late_gateways() {
+    for seed in 0..40u64 {
+        let mut harness = harness();
+        let (model, mapping) = define(&mut harness, PROGRAM);
+        let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
+        let mut random = (0u64..).map(|step| usize::from(keccak256((seed, step).abi_encode())[0]));
+        let mut below = |limit: usize| random.next().unwrap() % limit;
+        // Send several bursts, so that the floor rises and old entries are freed.
+        for _ in 0..4 {
+            let mut published: Vec<usize> = (0..8).map(|_| below(3)).collect();
+            let (mut next, mut counted) = ([0; 3], Vec::new());
+            while next != [published.len(); 3] {
+                let gateway = below(4);
+                let degrees = match next.get_mut(gateway) {
+                    Some(index) if *index == published.len() => continue,
+                    Some(index) => published[std::mem::replace(index, *index + 1)],
+                    None => below(4),
+                };
+                let message = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
+                counted.extend(attest(&mut harness, GATEWAYS[gateway], &message).1.map(|_| degrees));
+                harness.next_block(below(2) as u64);
+            }
+            assert_eq!(latest(&mut harness, thing, model).unwrap().0, published[7] as i64 * 10, "seed {seed}");
+            published.sort_unstable();
+            counted.sort_unstable();
+            assert_eq!(counted, published, "seed {seed}");
+            harness.next_block(below(90) as u64);
+        }
+    }
+}
+
+#[test]
+fn out_of_order_quorum_does_not_restore_old_value_or_offline_state() {
+    let mut harness = harness();
+    let (model, mapping) = define(&mut harness, PROGRAM);
+    let thing = sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum);
+    let published = [(mapping, r#"{"t": 11}"#), (OFFLINE_MAPPING, ""), (mapping, r#"{"t": 22}"#), (B256::ZERO, "open")];
+    for (index, first) in [(0, 0), (1, 0), (3, 2), (2, 0)] {
+        for (mapping, payload) in &published[first..] {
+            attest(&mut harness, GATEWAYS[index], &message(thing, *mapping, payload));
+            harness.next_block(2);
+        }
+    }
+    assert_eq!(latest(&mut harness, thing, model).unwrap().0, 220);
+    assert!(!send(&mut harness, OTHER, &IThings::isOfflineCall { thing }).unwrap());
+}
+
+#[test]
+fn attestations_without_quorum_expire_after_a_minute() {
+    for (pause, counts) in [(SAME_MESSAGE_SECONDS, true), (SAME_MESSAGE_SECONDS + 1, false)] {
+        let mut harness = harness();
+        let open = message(sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum), B256::ZERO, "open");
+        attest(&mut harness, GATEWAYS[0], &open);
+        attest(&mut harness, GATEWAYS[1], &open);
+        harness.next_block(pause);
+        assert_eq!(attest(&mut harness, GATEWAYS[3], &open).1.is_some(), counts);
+    }
+}
+
+#[test]
+fn gateway_that_missed_messages_counts_again_after_a_minute() {
+    for (pause, counts) in [(SAME_MESSAGE_SECONDS, false), (SAME_MESSAGE_SECONDS + 1, true)] {
+        let mut harness = harness();
+        let open = message(sensor(&mut harness, &GATEWAYS, TrustLevel::Quorum), B256::ZERO, "open");
+        for index in [0, 1, 2, 0, 1, 2] {
+            attest(&mut harness, GATEWAYS[index], &open);
+        }
+        harness.next_block(pause);
+        let counted = [0, 1, 3].map(|index| attest(&mut harness, GATEWAYS[index], &open).1.is_some());
+        assert_eq!(counted, [false, false, counts]);
+    }
+}
+
+#[test]
+fn thing_is_offline_from_death_certificate_until_next_message() {
+    let mut harness = harness();
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    for (gateway, mapping, is_offline) in
+        [(OTHER, OFFLINE_MAPPING, false), (RELAYER, OFFLINE_MAPPING, true), (RELAYER, B256::ZERO, false)]
+    {
+        attest(&mut harness, gateway, &message(thing, mapping, ""));
+        assert_eq!(send(&mut harness, OTHER, &IThings::isOfflineCall { thing }).unwrap(), is_offline);
+    }
+}
+
+#[test]
+fn rejects_future_value_and_records_the_others() {
+    let mut harness = harness();
+    let program = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "Cel"},
+        {"property": "urn:temperature", "value": "$.next", "unit": "Cel", "time": {"path": "$.at", "format": "iso8601"}}]}"#;
+    let (model, mapping) = define(&mut harness, program);
+    let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
+    attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 20, "next": 30, "at": "2099-01-01T00:00:00Z"}"#));
+    assert_eq!(harness.logs.iter().filter(|log| ISemantics::ValueRejected::decode_log(log).is_ok()).count(), 1);
+    assert_eq!(latest(&mut harness, thing, model).unwrap().0, 200);
+}

@@ -1,0 +1,93 @@
+//! The response of `pervade_gatewayStatus`.
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    string::String,
+    vec::Vec,
+};
+use alloy_primitives::{Address, B256, U256};
+use serde::{Deserialize, Serialize};
+
+/// A snapshot of a gateway's state.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GatewayStatus {
+    /// The account that identifies the gateway in requests and things.
+    pub account: Address,
+    /// The account's balance in wei, which pays for reports and messages.
+    pub balance: U256,
+    /// The number of the last processed block.
+    pub head: u64,
+    /// The number of open requests in progress.
+    pub open_requests: usize,
+    /// The number of running attempts.
+    pub attempts: usize,
+    /// The number of pending transactions.
+    pub transactions: u64,
+    /// The number of active subscriptions.
+    pub subscriptions: usize,
+    /// The number of device messages that are not on chain yet.
+    pub messages: usize,
+    /// Whether the last transaction failed for insufficient funds.
+    pub unfunded: bool,
+    /// The problem that currently blocks the gateway and how to fix it, or an empty string.
+    pub problem: String,
+    /// The most recent failed attempts, newest first.
+    pub failures: VecDeque<AttemptFailure>,
+    /// The rejected device messages, counted by thing and reason, most recent first.
+    pub rejections: Vec<MessageRejection>,
+    /// The properties and events whose subscriptions are failing, most recent first.
+    pub subscription_errors: VecDeque<SubscriptionError>,
+    /// The devices that publish on a fleet's topics but are not enrolled, by the thing ID that they would get.
+    pub waiting: BTreeMap<B256, WaitingDevice>,
+}
+
+/// A device that is waiting for the fleet's owner to enroll it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WaitingDevice {
+    /// The ID of the fleet.
+    pub fleet: B256,
+    /// The `id` that the device's description would have.
+    pub id: String,
+    /// The values of the fleet's placeholders in the device's topic.
+    pub values: BTreeMap<String, String>,
+    /// The number of the device's messages that were dropped.
+    pub messages: u64,
+}
+
+/// A property or event whose subscription is failing.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SubscriptionError {
+    /// The ID of the thing.
+    pub thing: B256,
+    /// The name of the property or event.
+    pub affordance: String,
+    /// A description of the failure.
+    pub reason: String,
+}
+
+/// A count of a thing's messages that were rejected for one reason.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MessageRejection {
+    /// The ID of the thing.
+    pub thing: B256,
+    /// The reason, with a suggested fix where there is one.
+    pub reason: String,
+    /// The number of rejected messages since the gateway started.
+    pub messages: u64,
+}
+
+/// A failed attempt at a request.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AttemptFailure {
+    /// The ID of the request.
+    pub request_id: U256,
+    /// The attempt number, starting at 1.
+    pub attempt: u32,
+    /// The failure code.
+    pub code: u16,
+    /// A description of the failure.
+    pub reason: String,
+}

@@ -1,0 +1,43 @@
+//! Request and response types of Pervade's JSON-RPC API.
+//!
+//! The server serializes these types, and the Rust SDK, the CLI and the gateway deserialize them, so the two sides cannot
+//! drift apart. The methods are documented in `docs/reference/json-rpc.md`.
+//!
+//! # Invariants
+//!
+//! - Field and variant names are part of the public API. Renaming one changes the JSON on the wire.
+//! - `U64` and `U256` fields are hex quantities in JSON, and plain integers are JSON numbers.
+//! - Without the `serde` feature, the crate is `no_std` and contains only the proof types, which firmware verifies.
+//!
+//! # Non-goals
+//!
+//! This crate does not perform I/O or verify anything. Types that only the server uses stay in `pervade-rpc`.
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+#![no_std]
+
+extern crate alloc;
+
+#[cfg(feature = "serde")]
+mod capabilities;
+#[cfg(feature = "serde")]
+mod enums;
+#[cfg(feature = "serde")]
+mod gateway;
+#[cfg(feature = "serde")]
+mod observations;
+mod proofs;
+#[cfg(feature = "serde")]
+mod status;
+#[cfg(feature = "serde")]
+mod things;
+
+pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
+#[cfg(feature = "serde")]
+pub use {
+    capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
+    enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TrustLevel},
+    gateway::{AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, WaitingDevice},
+    observations::{ObservationEntry, ObservationPage, ObservedValue, SourceLog},
+    status::{ClusterStatus, MemberStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus, ValidatorsResponse},
+    things::{ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary},
+};

@@ -1,0 +1,133 @@
+//! The responses of the methods that read things and their requests.
+use crate::{Aggregation, KeyType, ObservationEntry, RequestOperation, RequestStatus, TrustLevel};
+use alloc::{string::String, vec::Vec};
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use serde::{Deserialize, Serialize};
+
+/// A registered thing or fleet, as returned by `pervade_getThing`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RegisteredThing {
+    /// The hash that identifies the thing on chain.
+    pub thing: B256,
+    /// The thing's ID, which is a URI.
+    pub id: String,
+    /// The owner's account.
+    pub owner: Address,
+    /// The number of times that this ID has been registered.
+    pub generation: U64,
+    /// The signature scheme of [`Self::key`].
+    pub key_type: KeyType,
+    /// The thing's public key.
+    pub key: Bytes,
+    /// The Thing Description. It is a string rather than an object, so that clients can hash its exact bytes.
+    pub description: String,
+    /// The accounts of the gateways that serve the thing.
+    pub gateways: Vec<Address>,
+    /// The minimum trust level of the thing's messages.
+    pub trust_level: TrustLevel,
+    /// The thing's fleet, if it is an instance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<B256>,
+    /// Whether a death certificate has marked the thing as offline.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub offline: bool,
+}
+
+/// An entry in the response of `pervade_getThings`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ThingSummary {
+    /// The hash that identifies the thing on chain.
+    pub thing: B256,
+    /// The thing's ID, which is a URI.
+    pub id: String,
+    /// The title from the Thing Description.
+    pub title: Option<String>,
+    /// The owner's account.
+    pub owner: Address,
+    /// The thing's fleet, if it is an instance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<B256>,
+    /// The thing's most recent observation, from a message or from a response.
+    pub latest: Option<ObservationEntry>,
+}
+
+/// The response of `pervade_getThings`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ThingPage {
+    /// The things on this page, newest first.
+    pub things: Vec<ThingSummary>,
+    /// The cursor of the next page, or `None` on the last page.
+    pub next: Option<U256>,
+}
+
+/// A contract's request to a thing, as returned by `pervade_getRequest`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ThingRequest {
+    /// The request's ID.
+    pub request_id: U256,
+    /// The account that created the request.
+    pub requester: Address,
+    /// The target thing.
+    pub thing: B256,
+    /// The operation to perform.
+    pub operation: RequestOperation,
+    /// The name of the property or action.
+    pub affordance: String,
+    /// The value to write, or the input of the action.
+    pub input: Bytes,
+    /// The mapping that decodes the response, or zero for none.
+    pub mapping_id: B256,
+    /// The rule that turns responses into the result.
+    pub aggregation: Aggregation,
+    /// The creation time, in Unix seconds.
+    pub created: U64,
+    /// The expiry time, in Unix seconds.
+    pub deadline: U64,
+    /// The maximum number of attempts to reach the device.
+    pub max_attempts: u8,
+    /// The maximum size of the result, in bytes.
+    pub max_result_bytes: u32,
+    /// The current status.
+    pub status: RequestStatus,
+    /// The failure code, or zero.
+    pub code: u16,
+    /// The hash of the result, once there is one.
+    pub result_hash: B256,
+    /// The accounts of the gateways that may respond.
+    pub gateways: Vec<Address>,
+    /// The Contract Database provider whose proof the response must also carry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub provider: Option<B256>,
+    /// The range to fetch, if the request is for a content-addressed file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content: Option<ContentRange>,
+}
+
+impl ThingRequest {
+    /// Returns whether the request is still waiting for a response.
+    pub const fn is_open(&self) -> bool {
+        matches!(self.status, RequestStatus::Pending | RequestStatus::Queued)
+    }
+}
+
+/// A byte range of a content-addressed file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentRange {
+    /// The file's content identifier (CID), in binary form.
+    pub cid: Bytes,
+    /// The offset of the first byte.
+    pub offset: U64,
+    /// The number of bytes, or zero for the rest of the file.
+    pub length: U64,
+}
+
+/// The response of `pervade_getRequests`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestPage {
+    /// The open requests on this page.
+    pub requests: Vec<ThingRequest>,
+    /// The cursor of the next page, or `None` on the last page.
+    pub next: Option<U256>,
+}

@@ -1,0 +1,213 @@
+import { keccak256, numberToHex, parseEventLogs, stringToHex, } from 'viem';
+import { estimateContractGas, getBlockNumber, readContract, waitForTransactionReceipt, writeContract } from 'viem/actions';
+import { Device, THINGS_ADDRESS, thingName } from './device.js';
+import { semanticsAbi, thingsAbi } from './interfaces.js';
+import { keyTypes } from './keys.js';
+import { fromHistory, kinds, valueOf } from './observations.js';
+import { formats, propertyOf } from './vocabulary.js';
+const SEMANTICS_ADDRESS = '0x0000000000000000000000000000000000007103';
+/** The transaction gas limit that every chain allows (EIP-7825). */
+export const TRANSACTION_GAS_MAX = 1n << 24n;
+/**
+ * Extra gas for other accounts' callbacks and triggers, which estimates omit because they run at a gas price of zero.
+ */
+const GAS_MARGIN = 300000n;
+const UINT64_MAX = 2n ** 64n - 1n;
+const operationBits = { read: 1, write: 2, invoke: 4, watch: 8 };
+const statuses = ['none', 'pending', 'queued', 'settled', 'fulfilled', 'failed', 'expired', 'canceled', 'parked'];
+/** Returns a gas limit for an estimate, with a margin for state changes before the transaction is executed. */
+export function withMargin(estimate) {
+    const gas = estimate + estimate / 4n + GAS_MARGIN;
+    return gas < TRANSACTION_GAS_MAX ? gas : TRANSACTION_GAS_MAX;
+}
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+/**
+ * Returns the Pervade actions, for use with `client.extend`. Actions that send transactions require a client with an
+ * account.
+ */
+export function pervadeActions(client) {
+    const rpc = (method, params) => client.request({ method, params });
+    async function send(call) {
+        const gas = withMargin(await estimateContractGas(client, { ...call, account: client.account?.address }));
+        const hash = await writeContract(client, { ...call, gas, account: client.account, chain: client.chain ?? null });
+        const receipt = await waitForTransactionReceipt(client, { hash });
+        if (receipt.status !== 'success')
+            throw new Error(`${call.functionName} reverted in transaction ${hash}`);
+        return receipt;
+    }
+    const toThings = (functionName, args) => send({ address: THINGS_ADDRESS, abi: thingsAbi, functionName, args });
+    /** Yields the matching observations. Returns the last block searched, because the index may lag behind the head. */
+    async function* history({ thing, subject, property }, range) {
+        const criteria = {
+            ...(thing && { source: thingName(thing) }), ...(subject && { subject: thingName(subject) }),
+            ...(property && { property: keccak256(stringToHex(property)) }), ...range,
+        };
+        for (;;) {
+            const page = await rpc('pervade_getObservations', [criteria]);
+            yield* page.observations.map(fromHistory);
+            if (page.next === null)
+                return BigInt(page.toBlock);
+            Object.assign(criteria, { cursor: page.next, toBlock: page.toBlock });
+        }
+    }
+    return {
+        /**
+         * Registers a device with the client's account as its owner, or updates the description if the account already owns
+         * it.
+         */
+        async registerThing({ device, description }) {
+            const owner = client.account?.address ?? '0x';
+            const text = JSON.stringify({ ...description, id: device.id });
+            const known = await rpc('pervade_getThing', [device.thing]);
+            if (known?.owner.toLowerCase() === owner.toLowerCase() && known.key === device.key.publicKey) {
+                if (known.description !== text)
+                    await toThings('update', [device.thing, stringToHex(text)]);
+                return;
+            }
+            const type = keyTypes.indexOf(device.key.type);
+            await toThings('register', [device.id, type, device.key.publicKey, stringToHex(text), await device.possession(owner)]);
+        },
+        /** Publishes a message in a transaction. Use an `Outbox` if the connection is unreliable. */
+        publishMessage: (message) => toThings('publish', [message]),
+        /**
+         * Grants a contract access to a thing until `until`, in Unix seconds. An empty list of operations revokes the
+         * grant.
+         */
+        async grantThing({ thing, contract, operations = ['read', 'watch'], until = UINT64_MAX }) {
+            const mask = operations.reduce((bits, operation) => bits | operationBits[operation], 0);
+            await toThings('grant', [thingName(thing), contract, mask, until]);
+        },
+        /**
+         * Waits until the request that a transaction created has finished, and returns the result that the contract
+         * received.
+         */
+        async waitForResult({ receipt, timeout = 60_000 }) {
+            const [event] = parseEventLogs({ abi: thingsAbi, eventName: 'Requested', logs: receipt.logs });
+            if (!event)
+                throw new Error(`transaction ${receipt.transactionHash} created no request`);
+            const { requestId } = event.args;
+            const read = { address: THINGS_ADDRESS, abi: thingsAbi, args: [requestId] };
+            for (const end = Date.now() + timeout;; await sleep(100)) {
+                const [statusIndex, code] = await readContract(client, { ...read, functionName: 'statusOf' });
+                const status = statuses[statusIndex] ?? 'none';
+                if (!['pending', 'queued', 'settled'].includes(status)) {
+                    return { requestId, status, code, result: code === 0 ? await readContract(client, { ...read, functionName: 'resultOf' }) : '0x' };
+                }
+                if (Date.now() > end)
+                    throw new Error(`request ${requestId} is still ${status} after ${timeout} ms`);
+            }
+        },
+        /**
+         * Defines a mapping and its model, unless they already exist. Both arguments are file contents, as in
+         * contracts/models. Returns the mapping ID for `Device.sign`.
+         */
+        async defineMapping({ mapping, model }) {
+            const { iri, properties } = JSON.parse(model);
+            const semantics = { address: SEMANTICS_ADDRESS, abi: semanticsAbi };
+            const define = async (functionName, known, args) => {
+                // IDs are content hashes, so a read-only call returns the ID whether or not the definition exists.
+                const id = (await readContract(client, { ...semantics, functionName, args }));
+                const exists = await readContract(client, { ...semantics, functionName: known, args: [id] }).then(() => true, () => false);
+                if (!exists)
+                    await send({ ...semantics, functionName, args });
+                return id;
+            };
+            const modelId = await define('defineModel', 'modelOf', [iri, properties.map(propertyOf)]);
+            const format = formats.indexOf(JSON.parse(mapping).format);
+            return define('defineMapping', 'mappingOf', [modelId, format, stringToHex(mapping)]);
+        },
+        /**
+         * Returns a thing's latest values by property IRI, for the model of its most recent observation. `subject` is the
+         * asset that the values describe, and defaults to the thing.
+         */
+        async getLatest({ thing, subject = thing }) {
+            const [source, subjectId] = [thingName(thing), thingName(subject)];
+            const criteria = { source, subject: subjectId, order: 'newestFirst', limit: '0x1' };
+            const { observations: [newest] } = await rpc('pervade_getObservations', [criteria]);
+            if (!newest)
+                return {};
+            const semantics = { address: SEMANTICS_ADDRESS, abi: semanticsAbi };
+            const [model] = await readContract(client, { ...semantics, functionName: 'mappingOf', args: [newest.mappingId] });
+            const [, properties] = await readContract(client, { ...semantics, functionName: 'modelOf', args: [model] });
+            const found = await Promise.all(properties.map(async ({ property, iri }) => {
+                const stored = await readContract(client, { ...semantics, functionName: 'latest', args: [source, subjectId, model, property] }).catch((error) => {
+                    if (error.walk?.((cause) => cause.data?.errorName === 'NoValue'))
+                        return undefined;
+                    throw error;
+                });
+                if (!stored)
+                    return [];
+                const { number, exponent, data, unit, timeMs } = stored;
+                const value = valueOf(kinds[stored.kind] ?? 'bytes', number, exponent, data);
+                return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time: new Date(Number(timeMs)), source }]];
+            }));
+            return Object.fromEntries(found.flat());
+        },
+        /** Yields past observations in chain order. */
+        async *getObservations({ fromBlock = 0n, toBlock, newestFirst = false, ...filter } = {}) {
+            const order = newestFirst ? 'newestFirst' : 'oldestFirst';
+            yield* history(filter, { fromBlock: numberToHex(fromBlock), ...(toBlock !== undefined && { toBlock: numberToHex(toBlock) }), order });
+        },
+        /** Watches for observations, starting at `fromBlock` or the next block. Returns a function that stops watching. */
+        watchObservations({ onObservation, onError, fromBlock, pollingInterval = 250, ...filter }) {
+            let isWatched = true;
+            const watch = async () => {
+                let nextBlock = fromBlock;
+                while (isWatched) {
+                    try {
+                        const head = await getBlockNumber(client, { cacheTime: 0 });
+                        nextBlock ??= head + 1n;
+                        if (head >= nextBlock) {
+                            const pages = history(filter, { fromBlock: numberToHex(nextBlock), toBlock: numberToHex(head) });
+                            // Collect all pages before notifying, so that a failure can retry the range without duplicates.
+                            const found = [];
+                            let next = await pages.next();
+                            for (; !next.done; next = await pages.next())
+                                found.push(next.value);
+                            const isBehind = next.value < nextBlock;
+                            if (!isBehind)
+                                nextBlock = next.value + 1n;
+                            for (const observation of found)
+                                if (isWatched)
+                                    onObservation(observation);
+                            if (!isBehind)
+                                continue;
+                        }
+                    }
+                    catch (error) {
+                        onError?.(error);
+                    }
+                    await sleep(pollingInterval);
+                }
+            };
+            void watch();
+            return () => {
+                isWatched = false;
+            };
+        },
+        /** Yields all rows of a table at the latest block. */
+        async *getRows({ database, table }) {
+            const block = numberToHex(await getBlockNumber(client, { cacheTime: 0 }));
+            for (let cursor = '0x0'; cursor !== null;) {
+                const page = await rpc('pervade_getDatabase', [database, table, cursor, block]);
+                const numbers = page.columns.split(',').filter((column) => /^\s*u?int/.test(column)).map((column) => column.trim().split(/\s+/).at(-1));
+                const read = ([name, value]) => [name, numbers.includes(name) ? BigInt(value) : value];
+                for (const { key, value, fields } of page.rows) {
+                    yield { key, value, ...(fields && { fields: Object.fromEntries(Object.entries(fields).map(read)) }) };
+                }
+                cursor = page.next;
+            }
+        },
+        /** Yields the entries of a time series in time order. */
+        async *getEntries({ database, series, fromMs = 0n, toMs = UINT64_MAX }) {
+            const block = numberToHex(await getBlockNumber(client, { cacheTime: 0 }));
+            for (let cursor = '0x0'; cursor !== null;) {
+                const range = { fromMs: numberToHex(fromMs), toMs: numberToHex(toMs), cursor };
+                const page = await rpc('pervade_getDatabaseSeries', [database, series, range, block]);
+                for (const { timeMs, value } of page.entries)
+                    yield { timeMs: BigInt(timeMs), value };
+                cursor = page.next;
+            }
+        },
+    };
+}

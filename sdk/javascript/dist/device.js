@@ -1,0 +1,113 @@
+import { concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash, } from 'viem';
+import { keyOf } from './keys.js';
+/** The address of the Things precompile, which is the verifying contract of the EIP-712 domain. */
+export const THINGS_ADDRESS = '0x0000000000000000000000000000000000007101';
+const SECP256K1_ORDER = 0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141n;
+const types = {
+    Register: [{ name: 'id', type: 'string' }, { name: 'owner', type: 'address' }],
+    DeviceMessage: [
+        { name: 'thing', type: 'bytes32' }, { name: 'generation', type: 'uint64' }, { name: 'sequence', type: 'uint64' },
+        { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
+    ],
+    ThingResponse: [
+        { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
+        { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
+    ],
+};
+/** Returns a thing's on-chain name. Pass `owner` for a thing without a key, whose name is scoped to its owner. */
+export function thingName(thing, owner) {
+    if (thing instanceof Device)
+        return thing.thing;
+    if (/^0x[0-9a-fA-F]{64}$/.test(thing))
+        return thing;
+    if (owner)
+        return keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, thing]));
+    return keccak256(stringToHex(thing));
+}
+/** Encodes a message as the JSON that gateways accept from a broker. */
+export function messageToJson({ thing, sequence, observedAtMs, mappingId, payload, signature }) {
+    // The JSON is built by hand, because JSON.stringify cannot write 64-bit integers.
+    return `{"thing":"${thing}","sequence":${sequence},"observedAtMs":${observedAtMs},"mappingId":"${mappingId}","payload":"${payload}","signature":"${signature}"}`;
+}
+/** Parses the JSON that `messageToJson` produces. */
+export function messageFromJson(text) {
+    // Convert hex to lowercase, so that it can be compared with event arguments.
+    const { thing, mappingId, payload, signature } = JSON.parse(text, (_, value) => (typeof value === 'string' ? value.toLowerCase() : value));
+    const number = (name) => BigInt(new RegExp(`"${name}"\\s*:\\s*"?(\\d+)`).exec(text)?.[1] ?? '0');
+    return { thing, sequence: number('sequence'), observedAtMs: number('observedAtMs'), mappingId, payload, signature };
+}
+/** COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053). */
+const protectedHeaders = { secp256k1: '0x44a101382e', p256: '0x43a10126', ed25519: '0x43a10127' };
+/**
+ * Signs a 32-byte payload as COSE_Sign1 (RFC 9052). Every field has a fixed length, so the CBOR framing is constant.
+ */
+async function coseSign1(key, payload) {
+    const header = protectedHeaders[key.type];
+    const signed = concatHex(['0x846a', stringToHex('Signature1'), header, '0x405820', payload]);
+    const signature = await key.sign(key.type === 'ed25519' ? signed : sha256(signed));
+    return concatHex(['0xd284', header, '0xa05820', payload, '0x5840', signature]);
+}
+/** A thing with its key, which signs messages for one chain. It performs no I/O. */
+export class Device {
+    id;
+    key;
+    chainId;
+    /** The generation, which starts at 1 and increases when a retired thing is registered again. */
+    generation;
+    /** Whether signatures use COSE_Sign1. */
+    cose;
+    #lastSequence = 0n;
+    constructor({ id, key, chainId, generation = 1, cose = false }) {
+        [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
+    }
+    /** Loads a device from the contents of a file that `pervade device new` created. */
+    static fromJson(text, generation = 1, { cose = false } = {}) {
+        const { id, keyType, key, chainId } = JSON.parse(text);
+        return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
+    }
+    /** The thing's on-chain name. */
+    get thing() {
+        return keccak256(stringToHex(this.id));
+    }
+    /** Signs the proof of possession with which the device accepts an owner. `registerThing` calls this method. */
+    possession(owner) {
+        return this.#sign('Register', { id: this.id, owner });
+    }
+    /**
+     * Signs a message. `payload` is bytes, a string, or an object to encode as JSON. `mapping` is the ID of the mapping
+     * that decodes it.
+     *
+     * The chain accepts each `sequence` once. It defaults to the time in milliseconds, so a device without a reliable
+     * clock must pass a persistent counter.
+     */
+    async sign(payload, { mapping = zeroHash, observedAtMs = Date.now(), sequence } = {}) {
+        const bytes = payload instanceof Uint8Array ? toHex(payload) : stringToHex(typeof payload === 'string' ? payload : JSON.stringify(payload));
+        const now = BigInt(Date.now());
+        this.#lastSequence = sequence === undefined ? (now > this.#lastSequence ? now : this.#lastSequence + 1n) : BigInt(sequence);
+        const fields = { thing: this.thing, sequence: this.#lastSequence, observedAtMs: BigInt(observedAtMs), mappingId: mapping };
+        const signed = { ...fields, generation: BigInt(this.generation), payloadHash: keccak256(bytes) };
+        return { ...fields, payload: bytes, signature: await this.#sign('DeviceMessage', signed) };
+    }
+    /**
+     * Signs the response to a request with `Device` aggregation, and returns it as JSON. To report a failure, pass a
+     * `code` from 1 to 5 instead of a result.
+     */
+    async signResponse(requestId, { result = '0x', code = 0, observedAtMs = Date.now() } = {}) {
+        const signed = { requestId, attempt: 0, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
+        const signature = await this.#sign('ThingResponse', signed);
+        return JSON.stringify({ ...(code === 0 ? { result } : { code }), observedAtMs, signature });
+    }
+    async #sign(primaryType, message) {
+        const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS };
+        const digest = hashTypedData({ domain, types, primaryType, message });
+        if (this.cose)
+            return coseSign1(this.key, digest);
+        const signature = await this.key.sign(digest);
+        if (this.key.type !== 'secp256k1')
+            return signature;
+        // The chain requires a low s, but secure elements may return a high one.
+        const s = hexToBigInt(sliceHex(signature, 32));
+        const lower = s > SECP256K1_ORDER / 2n ? SECP256K1_ORDER - s : s;
+        return `${sliceHex(signature, 0, 32)}${numberToHex(lower, { size: 32 }).slice(2)}`;
+    }
+}

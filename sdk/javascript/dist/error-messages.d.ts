@@ -1,0 +1,4 @@
+export declare const errorMessages: Record<string, {
+    message: string;
+    members: Record<string, string[]>;
+}>;

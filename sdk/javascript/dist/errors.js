@@ -1,0 +1,19 @@
+/** Turns the revert data of a precompile into an English message. */
+import { decodeErrorResult } from 'viem';
+import { formatError } from './error-format.js';
+import { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
+/**
+ * Returns the name and message of the precompile error in `data`, or `undefined` if it is not one. `data` can be revert data, the
+ * `reason` of a `ValueRejected` event, or the `output` of a `CallbackFailed` or `ActionFailed` event.
+ *
+ * The errors that viem throws for a reverted call already contain the node's message in `details`.
+ */
+export function explainRevert(data) {
+    const abi = [...thingsAbi, ...contractDatabaseAbi, ...semanticsAbi, ...governanceAbi];
+    try {
+        return formatError(decodeErrorResult({ abi, data }));
+    }
+    catch {
+        return undefined;
+    }
+}

@@ -1,0 +1,136 @@
+import {
+  concatHex, encodeAbiParameters, hashTypedData, hexToBigInt, keccak256, numberToHex, sha256, sliceHex, stringToHex, toHex, zeroHash,
+  type Address, type Hex,
+} from 'viem';
+import { keyOf, type Key, type KeyType } from './keys.js';
+
+/** The address of the Things precompile, which is the verifying contract of the EIP-712 domain. */
+export const THINGS_ADDRESS = '0x0000000000000000000000000000000000007101';
+
+const SECP256K1_ORDER = 0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141n;
+
+const types = {
+  Register: [{ name: 'id', type: 'string' }, { name: 'owner', type: 'address' }],
+  DeviceMessage: [
+    { name: 'thing', type: 'bytes32' }, { name: 'generation', type: 'uint64' }, { name: 'sequence', type: 'uint64' },
+    { name: 'observedAtMs', type: 'uint64' }, { name: 'mappingId', type: 'bytes32' }, { name: 'payloadHash', type: 'bytes32' },
+  ],
+  ThingResponse: [
+    { name: 'requestId', type: 'uint256' }, { name: 'attempt', type: 'uint32' }, { name: 'code', type: 'uint16' },
+    { name: 'resultHash', type: 'bytes32' }, { name: 'observedAtMs', type: 'uint64' },
+  ],
+} as const;
+
+/** A signed message (`IThings.Message`). */
+export type Message = { thing: Hex; sequence: bigint; observedAtMs: bigint; mappingId: Hex; payload: Hex; signature: Hex };
+
+/** A device, a thing's URI, or its on-chain name as 32 bytes in hex. */
+export type Thing = Device | string;
+
+/** Returns a thing's on-chain name. Pass `owner` for a thing without a key, whose name is scoped to its owner. */
+export function thingName(thing: Thing, owner?: Address): Hex {
+  if (thing instanceof Device) return thing.thing;
+  if (/^0x[0-9a-fA-F]{64}$/.test(thing)) return thing as Hex;
+  if (owner) return keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, thing]));
+  return keccak256(stringToHex(thing));
+}
+
+/** Encodes a message as the JSON that gateways accept from a broker. */
+export function messageToJson({ thing, sequence, observedAtMs, mappingId, payload, signature }: Message): string {
+  // The JSON is built by hand, because JSON.stringify cannot write 64-bit integers.
+  return `{"thing":"${thing}","sequence":${sequence},"observedAtMs":${observedAtMs},"mappingId":"${mappingId}","payload":"${payload}","signature":"${signature}"}`;
+}
+
+/** Parses the JSON that `messageToJson` produces. */
+export function messageFromJson(text: string): Message {
+  // Convert hex to lowercase, so that it can be compared with event arguments.
+  const { thing, mappingId, payload, signature } = JSON.parse(text, (_, value) => (typeof value === 'string' ? value.toLowerCase() : value));
+  const number = (name: string) => BigInt(new RegExp(`"${name}"\\s*:\\s*"?(\\d+)`).exec(text)?.[1] ?? '0');
+  return { thing, sequence: number('sequence'), observedAtMs: number('observedAtMs'), mappingId, payload, signature };
+}
+
+/** COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053). */
+const protectedHeaders = { secp256k1: '0x44a101382e', p256: '0x43a10126', ed25519: '0x43a10127' } as const;
+
+/**
+ * Signs a 32-byte payload as COSE_Sign1 (RFC 9052). Every field has a fixed length, so the CBOR framing is constant.
+ */
+async function coseSign1(key: Key, payload: Hex): Promise<Hex> {
+  const header = protectedHeaders[key.type];
+  const signed = concatHex(['0x846a', stringToHex('Signature1'), header, '0x405820', payload]);
+  const signature = await key.sign(key.type === 'ed25519' ? signed : sha256(signed));
+  return concatHex(['0xd284', header, '0xa05820', payload, '0x5840', signature]);
+}
+
+/** A thing with its key, which signs messages for one chain. It performs no I/O. */
+export class Device {
+  readonly id: string;
+  readonly key: Key;
+  readonly chainId: number;
+  /** The generation, which starts at 1 and increases when a retired thing is registered again. */
+  readonly generation: number;
+  /** Whether signatures use COSE_Sign1. */
+  readonly cose: boolean;
+  #lastSequence = 0n;
+
+  constructor({ id, key, chainId, generation = 1, cose = false }: { id: string; key: Key; chainId: number; generation?: number; cose?: boolean }) {
+    [this.id, this.key, this.chainId, this.generation, this.cose] = [id, key, chainId, generation, cose];
+  }
+
+  /** Loads a device from the contents of a file that `pervade device new` created. */
+  static fromJson(text: string, generation = 1, { cose = false } = {}): Device {
+    const { id, keyType, key, chainId } = JSON.parse(text) as { id: string; keyType: KeyType; key: Hex; chainId: number };
+    return new Device({ id, key: keyOf(keyType, key), chainId, generation, cose });
+  }
+
+  /** The thing's on-chain name. */
+  get thing(): Hex {
+    return keccak256(stringToHex(this.id));
+  }
+
+  /** Signs the proof of possession with which the device accepts an owner. `registerThing` calls this method. */
+  possession(owner: Address): Promise<Hex> {
+    return this.#sign('Register', { id: this.id, owner });
+  }
+
+  /**
+   * Signs a message. `payload` is bytes, a string, or an object to encode as JSON. `mapping` is the ID of the mapping
+   * that decodes it.
+   *
+   * The chain accepts each `sequence` once. It defaults to the time in milliseconds, so a device without a reliable
+   * clock must pass a persistent counter.
+   */
+  async sign(
+    payload: Uint8Array | string | object,
+    { mapping = zeroHash, observedAtMs = Date.now(), sequence }: { mapping?: Hex; observedAtMs?: number | bigint; sequence?: number | bigint } = {},
+  ): Promise<Message> {
+    const bytes = payload instanceof Uint8Array ? toHex(payload) : stringToHex(typeof payload === 'string' ? payload : JSON.stringify(payload));
+    const now = BigInt(Date.now());
+    this.#lastSequence = sequence === undefined ? (now > this.#lastSequence ? now : this.#lastSequence + 1n) : BigInt(sequence);
+    const fields = { thing: this.thing, sequence: this.#lastSequence, observedAtMs: BigInt(observedAtMs), mappingId: mapping };
+    const signed = { ...fields, generation: BigInt(this.generation), payloadHash: keccak256(bytes) };
+    return { ...fields, payload: bytes, signature: await this.#sign('DeviceMessage', signed) };
+  }
+
+  /**
+   * Signs the response to a request with `Device` aggregation, and returns it as JSON. To report a failure, pass a
+   * `code` from 1 to 5 instead of a result.
+   */
+  async signResponse(requestId: bigint, { result = '0x' as Hex, code = 0, observedAtMs = Date.now() } = {}): Promise<string> {
+    const signed = { requestId, attempt: 0, code, resultHash: keccak256(result), observedAtMs: BigInt(observedAtMs) };
+    const signature = await this.#sign('ThingResponse', signed);
+    return JSON.stringify({ ...(code === 0 ? { result } : { code }), observedAtMs, signature });
+  }
+
+  async #sign(primaryType: keyof typeof types, message: Record<string, unknown>): Promise<Hex> {
+    const domain = { name: 'Pervade', version: '1', chainId: this.chainId, verifyingContract: THINGS_ADDRESS } as const;
+    const digest = hashTypedData({ domain, types, primaryType, message } as Parameters<typeof hashTypedData>[0]);
+    if (this.cose) return coseSign1(this.key, digest);
+    const signature = await this.key.sign(digest);
+    if (this.key.type !== 'secp256k1') return signature;
+    // The chain requires a low s, but secure elements may return a high one.
+    const s = hexToBigInt(sliceHex(signature, 32));
+    const lower = s > SECP256K1_ORDER / 2n ? SECP256K1_ORDER - s : s;
+    return `${sliceHex(signature, 0, 32)}${numberToHex(lower, { size: 32 }).slice(2)}` as Hex;
+  }
+}

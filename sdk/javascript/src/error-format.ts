@@ -1,0 +1,17 @@
+/** Formats decoded precompile errors. This module has no dependencies, so that the explorer can share it. */
+import { errorMessages } from './error-messages.js';
+
+/** The part of viem's `decodeErrorResult` that a message needs. */
+export type DecodedError = { errorName: string; args?: readonly unknown[] | undefined; abiItem: object };
+
+/** Returns the name and English message of a precompile error, or `undefined` for any other error. */
+export function formatError({ errorName, args = [], abiItem }: DecodedError): string | undefined {
+  const known = errorMessages[errorName];
+  if (!known) return undefined;
+  const { inputs } = abiItem as { inputs: readonly { name: string }[] };
+  const message = known.message.replace(/\{(\w+)\}/g, (_, parameter: string) => {
+    const value = args[inputs.findIndex(({ name }) => name === parameter)];
+    return known.members[parameter]?.[Number(value)] ?? String(value);
+  });
+  return `${errorName}: ${message}`;
+}

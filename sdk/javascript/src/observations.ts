@@ -1,0 +1,61 @@
+import { hexToBigInt, hexToString, type Hex } from 'viem';
+
+/** A WGS 84 position in degrees. */
+export type Position = { latitude: number; longitude: number };
+export type ObservedValue = number | string | boolean | Hex | Position;
+
+/** A value that a mapping decoded, with its subject, property, unit and time. */
+export type Observation = {
+  /** The thing or asset that the value describes. */
+  subject: Hex;
+  /** The property's IRI, or its hash if no model defines it. */
+  property: string;
+  value: ObservedValue;
+  unit: string;
+  /** The exact numeric value, `number * 10 ** exponent`. */
+  exact: { number: bigint; exponent: number };
+  time: Date;
+  /** The thing or account that reported the value. */
+  source: Hex;
+  /** The block number. Like the fields below, it is only set for observations from the history. */
+  blockNumber?: bigint;
+  transactionHash?: Hex;
+  /** The trust level. It is absent if the source is not a thing. */
+  trustLevel?: 'device' | 'quorum' | 'gateway';
+};
+
+/** The members of `ISemantics.ValueKind`, in order. */
+export const kinds = ['number', 'text', 'bool', 'bytes', 'position'] as const;
+
+export function valueOf(kind: (typeof kinds)[number], number: bigint, exponent: number, data: Hex): ObservedValue {
+  if (kind === 'number') return Number(`${number}e${exponent}`);
+  if (kind === 'bool') return number !== 0n;
+  if (kind === 'text') return hexToString(data);
+  if (kind === 'bytes') return data;
+  return { latitude: Number(number >> 128n) / 1e7, longitude: Number(BigInt.asIntN(128, number)) / 1e7 };
+}
+
+/** An entry of `pervade_getObservations`. */
+export type HistoryEntry = {
+  blockNumber: Hex; transactionHash: Hex; source: Hex; mappingId: Hex; trustLevel?: Observation['trustLevel'];
+  observation: {
+    subject: Hex; property: Hex; iri: string | null; kind: (typeof kinds)[number]; unit: string; number: Hex; exponent: number; data: Hex;
+    timeMs: Hex;
+  };
+};
+
+export function fromHistory({ blockNumber, transactionHash, source, trustLevel, observation }: HistoryEntry): Observation {
+  const number = hexToBigInt(observation.number, { signed: true });
+  return {
+    subject: observation.subject,
+    property: observation.iri ?? observation.property,
+    value: valueOf(observation.kind, number, observation.exponent, observation.data),
+    unit: observation.unit,
+    exact: { number, exponent: observation.exponent },
+    time: new Date(Number(observation.timeMs)),
+    source,
+    blockNumber: BigInt(blockNumber),
+    transactionHash,
+    ...(trustLevel && { trustLevel }),
+  };
+}

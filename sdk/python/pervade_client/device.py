@@ -1,0 +1,167 @@
+"""Signs registrations, messages and responses for a device, without network access."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import dataclass
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from eth_abi import encode
+from eth_utils import keccak, to_canonical_address
+
+from .keys import KEYS, SECP256K1_ORDER, Key, KeyType
+
+THINGS_ADDRESS = "0x0000000000000000000000000000000000007101"
+"""The address of the Things precompile, which is the verifying contract of the EIP-712 domain."""
+
+_TYPES = {
+    "Register": "Register(string id,address owner)",
+    "DeviceMessage": "DeviceMessage(bytes32 thing,uint64 generation,uint64 sequence,uint64 observedAtMs,"
+                     "bytes32 mappingId,bytes32 payloadHash)",
+    "ThingResponse": "ThingResponse(uint256 requestId,uint32 attempt,uint16 code,bytes32 resultHash,uint64 observedAtMs)",
+}
+_DOMAIN = "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)"
+# COSE's protected header {1: algorithm} as a byte string: ES256K (RFC 8812), ES256 and EdDSA (RFC 9053).
+_PROTECTED = {KeyType.SECP256K1: "44a101382e", KeyType.P256: "43a10126", KeyType.ED25519: "43a10127"}
+
+
+def digest(struct: str, chain_id: int, *fields: int | bytes) -> bytes:
+    """Returns the EIP-712 digest of a struct. The caller must hash fields of type `string` or `bytes` first."""
+    def words(values):
+        return b"".join(value if isinstance(value, bytes) else value.to_bytes(32, "big") for value in values)
+
+    domain = [keccak(text=_DOMAIN), keccak(text="Pervade"), keccak(text="1"), chain_id, int(THINGS_ADDRESS, 16)]
+    return keccak(b"\x19\x01" + keccak(words(domain)) + keccak(words([keccak(text=_TYPES[struct]), *fields])))
+
+
+def cose_sign1(key: Key, payload: bytes) -> bytes:
+    """Signs a 32-byte payload as COSE_Sign1 (RFC 9052). All fields have a fixed length, so the framing is constant."""
+    protected = bytes.fromhex(_PROTECTED[key.key_type])
+    signed = b"\x84\x6aSignature1" + protected + b"\x40\x58\x20" + payload
+    signature = key.sign(signed if key.key_type == KeyType.ED25519 else sha256(signed).digest())
+    return b"\xd2\x84" + protected + b"\xa0\x58\x20" + payload + b"\x58\x40" + signature
+
+
+def thing_name(thing: Device | str | bytes, owner: str | None = None) -> bytes:
+    """Returns the 32-byte on-chain name for a device, a thing's URI, or an existing name.
+
+    Pass `owner` for a thing without a key, whose name is scoped to its owner.
+    """
+    if isinstance(thing, Device):
+        return thing.thing
+    if isinstance(thing, str) and thing.startswith("0x") and len(thing) == 66:
+        thing = bytes.fromhex(thing[2:])
+    if isinstance(thing, bytes):
+        if len(thing) != 32:
+            raise ValueError("a thing's name must have 32 bytes")
+        return thing
+    if owner is not None:
+        return keccak(encode(["address", "string"], [owner, thing]))
+    return keccak(text=thing)
+
+
+@dataclass(frozen=True)
+class Message:
+    """A signed message (`IThings.Message`). `str` encodes it as the JSON that gateways accept from a broker."""
+
+    thing: bytes
+    sequence: int
+    observed_at_ms: int
+    mapping_id: bytes
+    payload: bytes
+    signature: bytes
+
+    def __str__(self) -> str:
+        return json.dumps({
+            "thing": "0x" + self.thing.hex(), "sequence": self.sequence, "observedAtMs": self.observed_at_ms,
+            "mappingId": "0x" + self.mapping_id.hex(), "payload": "0x" + self.payload.hex(), "signature": "0x" + self.signature.hex(),
+        }, separators=(",", ":"))
+
+    @classmethod
+    def parse(cls, text: str | bytes) -> Message:
+        """Parses the JSON that `str` produces."""
+        document = json.loads(text)
+        thing, mapping, payload, signature = (
+            bytes.fromhex(document[name][2:]) for name in ("thing", "mappingId", "payload", "signature"))
+        return cls(thing, document["sequence"], document["observedAtMs"], mapping, payload, signature)
+
+    def as_tuple(self) -> tuple[bytes, int, int, bytes, bytes, bytes]:
+        """Returns the fields in ABI order."""
+        return self.thing, self.sequence, self.observed_at_ms, self.mapping_id, self.payload, self.signature
+
+
+class Device:
+    """A thing with its key, which signs messages for one chain.
+
+    `generation` starts at 1 and increases when a retired thing is registered again. If `cose` is true, signatures use
+    COSE_Sign1.
+    """
+
+    def __init__(self, id: str, key: Key, chain_id: int, generation: int = 1, *, cose: bool = False) -> None:
+        self.id, self.key, self.chain_id, self.generation, self.cose = id, key, chain_id, generation, cose
+        self._last_sequence = 0
+
+    @classmethod
+    def read(cls, file: str | Path, generation: int = 1, *, cose: bool = False) -> Device:
+        """Loads a device from a file that `pervade device new` created."""
+        document = json.loads(Path(file).read_text())
+        key = KEYS[document["keyType"]](bytes.fromhex(document["key"][2:]))
+        return cls(document["id"], key, document["chainId"], generation, cose=cose)
+
+    @property
+    def thing(self) -> bytes:
+        """The thing's on-chain name."""
+        return keccak(text=self.id)
+
+    def possession(self, owner: str) -> bytes:
+        """Signs the proof of possession with which the device accepts an owner. `w3.pervade.register` calls this."""
+        return self._sign("Register", keccak(text=self.id), to_canonical_address(owner).rjust(32, b"\0"))
+
+    def sign(
+        self, payload: Any, mapping: str | bytes = bytes(32), *, observed_at_ms: int | None = None, sequence: int | None = None
+    ) -> Message:
+        """Signs a message.
+
+        `payload` is bytes, a string, or a value to encode as JSON. `mapping` is the ID of the mapping that decodes it.
+
+        The chain accepts each `sequence` once. It defaults to the time in milliseconds, so a device without a reliable
+        clock must pass a persistent counter.
+        """
+        if isinstance(payload, str):
+            payload = payload.encode()
+        elif not isinstance(payload, (bytes, bytearray)):
+            payload = json.dumps(payload, separators=(",", ":")).encode()
+        payload = bytes(payload)
+        mapping = bytes.fromhex(mapping.removeprefix("0x")) if isinstance(mapping, str) else bytes(mapping)
+        if observed_at_ms is None:
+            observed_at_ms = time.time_ns() // 1_000_000
+        if sequence is None:
+            sequence = max(self._last_sequence + 1, time.time_ns() // 1_000_000)
+        self._last_sequence = sequence
+        fields = self.thing, self.generation, sequence, observed_at_ms, mapping, keccak(payload)
+        return Message(self.thing, sequence, observed_at_ms, mapping, payload, self._sign("DeviceMessage", *fields))
+
+    def sign_response(self, request_id: int, result: bytes = b"", *, code: int = 0, observed_at_ms: int | None = None) -> str:
+        """Signs the response to a request with `Device` aggregation, and returns it as JSON.
+
+        To report a failure, pass a `code` from 1 to 5 instead of a result.
+        """
+        if observed_at_ms is None:
+            observed_at_ms = time.time_ns() // 1_000_000
+        signature = self._sign("ThingResponse", request_id, 0, code, keccak(result), observed_at_ms)
+        outcome = {"code": code} if code else {"result": "0x" + result.hex()}
+        return json.dumps({**outcome, "observedAtMs": observed_at_ms, "signature": "0x" + signature.hex()}, separators=(",", ":"))
+
+    def _sign(self, struct: str, *fields: int | bytes) -> bytes:
+        hashed = digest(struct, self.chain_id, *fields)
+        if self.cose:
+            return cose_sign1(self.key, hashed)
+        signature = self.key.sign(hashed)
+        if self.key.key_type is not KeyType.SECP256K1:
+            return signature
+        # The chain requires a low s, but secure elements may return a high one.
+        s = int.from_bytes(signature[32:], "big")
+        return signature[:32] + min(s, SECP256K1_ORDER - s).to_bytes(32, "big")

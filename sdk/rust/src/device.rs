@@ -1,0 +1,153 @@
+//! Signs registrations, messages and responses on behalf of a device.
+use crate::{Key, KeyError, cose, key::signature};
+use alloc::{borrow::ToOwned, format, string::String};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use pervade_contracts::{DeviceMessage, IThings, Register, ThingResponse, digest};
+
+/// Encodes a message in the JSON format that gateways read from a broker.
+pub fn message_json(message: &IThings::Message) -> String {
+    let IThings::Message { thing, sequence, observedAtMs, mappingId, payload, signature } = message;
+    format!(
+        r#"{{"thing":"{thing}","sequence":{sequence},"observedAtMs":{observedAtMs},"mappingId":"{mappingId}","payload":"{payload}","signature":"{signature}"}}"#
+    )
+}
+
+/// The encoding of a device's signatures. The chain accepts both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignatureFormat {
+    /// A plain signature of 64 or 65 bytes.
+    Raw,
+    /// COSE_Sign1 (RFC 9052) with the digest as its payload.
+    Cose,
+}
+
+/// The position of a message in a device's history. The chain accepts each position only once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MessageNumber {
+    /// The thing's generation, which is 1 until the thing is retired and registered again.
+    pub generation: u64,
+    /// The message's sequence number within the generation.
+    pub sequence: u64,
+}
+
+/// A device's identity on a specific chain, with its signing key.
+///
+/// # Examples
+/// ```
+/// use alloy_primitives::B256;
+/// use pervade_client::{Device, Ed25519Key, MessageNumber, message_json};
+///
+/// let device = Device::new("urn:example:thermometer", Ed25519Key::new(&B256::repeat_byte(7)), 1337);
+/// let number = MessageNumber { generation: 1, sequence: 1 };
+/// let message = device.message(number, 1_700_000_000_000, B256::ZERO, b"21.5")?;
+/// assert_eq!(message.thing, device.thing());
+///
+/// // Publish this JSON to a broker that one of the thing's gateways subscribes to.
+/// println!("{}", message_json(&message));
+/// # Ok::<(), pervade_client::KeyError>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct Device<K> {
+    id: String,
+    key: K,
+    chain_id: u64,
+    format: SignatureFormat,
+}
+
+impl<K: Key> Device<K> {
+    /// Creates a device with the given ID, which is a URI.
+    pub fn new(id: &str, key: K, chain_id: u64) -> Self {
+        Self { id: id.to_owned(), key, chain_id, format: SignatureFormat::Raw }
+    }
+
+    /// Sets the signature format. The default is [`SignatureFormat::Raw`].
+    #[must_use]
+    pub fn with_format(self, format: SignatureFormat) -> Self {
+        Self { format, ..self }
+    }
+
+    /// Returns the device's ID, as it appears in its Thing Description.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Returns the hash that identifies the thing on chain: the Keccak-256 hash of its ID.
+    pub fn thing(&self) -> B256 {
+        keccak256(&self.id)
+    }
+
+    /// Returns the call with which `owner` registers the device. The call includes the device's signed consent to that
+    /// owner. `description` is the Thing Description.
+    ///
+    /// # Errors
+    /// Returns an error if the key fails to sign.
+    pub fn registration(&self, owner: Address, description: &[u8]) -> Result<IThings::registerCall, KeyError> {
+        let signed = Register { id: self.id.clone(), owner };
+        Ok(IThings::registerCall {
+            id: self.id.clone(),
+            keyType: self.key.key_type(),
+            key: self.key.public_key(),
+            description: Bytes::copy_from_slice(description),
+            possession: self.sign(&digest(&signed, self.chain_id))?,
+        })
+    }
+
+    /// Signs a message. `observed_at_ms` is in Unix milliseconds. `mapping_id` is the mapping that decodes the payload,
+    /// or zero for none.
+    ///
+    /// # Errors
+    /// Returns an error if the key fails to sign.
+    pub fn message(
+        &self,
+        MessageNumber { generation, sequence }: MessageNumber,
+        observed_at_ms: u64,
+        mapping_id: B256,
+        payload: &[u8],
+    ) -> Result<IThings::Message, KeyError> {
+        let signed = DeviceMessage {
+            thing: self.thing(),
+            generation,
+            sequence,
+            observedAtMs: observed_at_ms,
+            mappingId: mapping_id,
+            payloadHash: keccak256(payload),
+        };
+        Ok(IThings::Message {
+            thing: signed.thing,
+            sequence,
+            observedAtMs: observed_at_ms,
+            mappingId: mapping_id,
+            payload: Bytes::copy_from_slice(payload),
+            signature: self.sign(&digest(&signed, self.chain_id))?,
+        })
+    }
+
+    /// Signs the response to a request whose aggregation is `Device`. `code` is zero on success and a failure code
+    /// otherwise.
+    ///
+    /// # Errors
+    /// Returns an error if the key fails to sign.
+    pub fn sign_response(
+        &self,
+        request_id: U256,
+        code: u16,
+        result: &[u8],
+        observed_at_ms: u64,
+    ) -> Result<Bytes, KeyError> {
+        let signed = ThingResponse {
+            requestId: request_id,
+            attempt: 0,
+            code,
+            resultHash: keccak256(result),
+            observedAtMs: observed_at_ms,
+        };
+        self.sign(&digest(&signed, self.chain_id))
+    }
+
+    fn sign(&self, digest: &B256) -> Result<Bytes, KeyError> {
+        match self.format {
+            SignatureFormat::Raw => signature(&self.key, digest),
+            SignatureFormat::Cose => cose::sign1(&self.key, digest),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! JSON-RPC over HTTP.
+use super::{ClientError, RpcClient, attempt, call_once, decode_result};
+use alloc::{
+    boxed::Box,
+    format,
+    string::{String, ToString},
+    vec::Vec,
+};
+use core::time::Duration;
+use jsonrpsee::{core::ClientError as JsonRpcError, http_client::HttpClient};
+use serde_json::{Value, value::RawValue};
+use tokio::{task::JoinSet, time::timeout};
+
+/// The maximum size of a response, in bytes. It fits 256 changes of the largest validator set.
+pub const RESPONSE_BYTES_MAX: u32 = 64 << 20;
+/// The timeout of each attempt of a hedged request.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The delay after which a pending request is repeated on a new connection. A TCP connection that has lost several packets in
+/// a row can stall for minutes.
+const HEDGE_DELAY: Duration = Duration::from_secs(5);
+/// The maximum number of attempts of a hedged request.
+const ATTEMPTS_MAX: usize = 12;
+/// The timeout that `jsonrpsee` applies to all calls. Each call sets its own, shorter timeout.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// A JSON-RPC client that uses HTTP. Clones share a connection pool.
+///
+/// By default, requests are hedged for lossy links: a request that is still pending after five seconds is repeated on a new
+/// connection, and the first response wins. A call to an unresponsive node fails after about 90 seconds. Use
+/// [`Self::with_timeout`] to send each request only once.
+///
+/// # Examples
+/// ```no_run
+/// use pervade_client::{HttpRpcClient, RpcClient};
+///
+/// # async fn run() -> Result<(), pervade_client::ClientError> {
+/// let client = HttpRpcClient::new("http://127.0.0.1:8545")?;
+/// let chain_id = client.call("eth_chainId", Vec::new()).await?;
+/// println!("chain ID: {chain_id}");
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug, Clone)]
+pub struct HttpRpcClient {
+    url: String,
+    client: HttpClient,
+    /// The timeout of a single attempt, or `None` if requests are hedged.
+    timeout: Option<Duration>,
+}
+
+impl HttpRpcClient {
+    /// Creates a client for the node at `url`, which has the form `http://host:port`. It connects on the first call.
+    ///
+    /// # Errors
+    /// Returns [`ClientError::Transport`] if the URL is invalid.
+    pub fn new(url: &str) -> Result<Self, ClientError> {
+        Ok(Self { url: url.into(), client: build_client(url)?, timeout: None })
+    }
+
+    /// Disables hedging: each request is sent once and fails after `timeout`.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
+    /// Returns the node's URL.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Calls a method with a JSON array of parameters and returns the result without parsing it.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`RpcClient::call`].
+    pub async fn call_raw(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        match self.timeout {
+            Some(timeout) => call_once(&self.client, method, params, timeout).await,
+            None => self.call_hedged(method, params).await,
+        }
+    }
+
+    async fn call_hedged(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        let send = |client: HttpClient| {
+            let params = params.clone();
+            async move { attempt(&client, method, &params, ATTEMPT_TIMEOUT).await }
+        };
+        let mut attempts = JoinSet::new();
+        attempts.spawn(send(self.client.clone()));
+        let mut started = 1_usize;
+        let result = loop {
+            match timeout(HEDGE_DELAY, attempts.join_next()).await {
+                // The first attempt may have used an idle connection that the node had closed, or others may still succeed.
+                Ok(Some(Ok(Err(JsonRpcError::Transport(_) | JsonRpcError::RequestTimeout))))
+                    if started == 1 || !attempts.is_empty() => {}
+                Ok(Some(result)) => break result.unwrap_or_else(|panic| Err(JsonRpcError::Custom(panic.to_string()))),
+                Ok(None) | Err(_) => {}
+            }
+            if started < ATTEMPTS_MAX {
+                attempts.spawn(send(build_client(&self.url)?));
+                started = started.saturating_add(1);
+            }
+        };
+        result.map_err(|error| ClientError::from_attempt(method, &error, ATTEMPT_TIMEOUT))
+    }
+}
+
+impl RpcClient for HttpRpcClient {
+    async fn call(&self, method: &'static str, params: Vec<Value>) -> Result<Value, ClientError> {
+        let result = self.call_raw(method, &Value::Array(params)).await?;
+        decode_result(method, &result)
+    }
+}
+
+fn build_client(url: &str) -> Result<HttpClient, ClientError> {
+    let builder = HttpClient::builder().request_timeout(CLIENT_TIMEOUT).max_response_size(RESPONSE_BYTES_MAX);
+    builder.build(url).map_err(|error| ClientError::Transport { method: "connect", reason: format!("{url}: {error}") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
+    #[tokio::test]
+    async fn retries_after_broken_and_stalled_connections() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = HttpRpcClient::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let call = tokio::spawn(async move { client.call("eth_chainId", Vec::new()).await });
+        drop(listener.accept().await.unwrap());
+        let _stalled = listener.accept().await.unwrap();
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let read = stream.read(&mut [0; 1024]).await.unwrap();
+        assert!(read > 0);
+        let body = r#"{"jsonrpc":"2.0","id":0,"result":"0x539"}"#;
+        let head = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}", body.len());
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+        assert_eq!(call.await.unwrap().unwrap(), "0x539");
+    }
+}

@@ -1,0 +1,39 @@
+//! Checks signed messages against `sdk/vectors/messages.jsonl`. All SDKs use that file, so they all sign identically.
+#![allow(clippy::unwrap_used)]
+use alloy_primitives::B256;
+use pervade_client::{Device, Ed25519Key, Key, MessageNumber, P256Key, Secp256k1Key, SignatureFormat, message_json};
+use std::{env, fs, path::Path};
+
+const SECRET: B256 = B256::repeat_byte(7);
+const ID: &str = "urn:example:device:7";
+const CHAIN_ID: u64 = 1337;
+const OBSERVED_AT_MS: u64 = 1_700_000_000_000;
+
+fn line(name: &str, key: &dyn Key) -> String {
+    let [message, cose] = [SignatureFormat::Raw, SignatureFormat::Cose].map(|format| {
+        let device = Device::new(ID, key, CHAIN_ID).with_format(format);
+        message_json(
+            &device.message(MessageNumber { generation: 1, sequence: 5 }, OBSERVED_AT_MS, B256::ZERO, b"21.5").unwrap(),
+        )
+    });
+    let public_key = key.public_key();
+    format!(
+        r#"{{"keyType":"{name}","key":"{SECRET}","publicKey":"{public_key}","id":"{ID}","chainId":{CHAIN_ID},"generation":1,"message":{message},"cose":{cose}}}"#
+    ) + "\n"
+}
+
+#[test]
+fn signed_messages_match_shared_vectors() {
+    let expected = [
+        line("secp256k1", &Secp256k1Key::new(&SECRET).unwrap()),
+        line("p256", &P256Key::new(&SECRET).unwrap()),
+        line("ed25519", &Ed25519Key::new(&SECRET)),
+    ];
+    let expected = expected.concat();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../vectors/messages.jsonl");
+    if env::var_os("PERVADE_WRITE_VECTORS").is_some() {
+        fs::write(&path, &expected).unwrap();
+    }
+    let found = fs::read_to_string(&path).unwrap_or_default();
+    assert_eq!(found, expected, "{} is out of date; regenerate it with PERVADE_WRITE_VECTORS=1", path.display());
+}

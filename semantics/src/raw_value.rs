@@ -1,0 +1,311 @@
+//! Raw scalar values from a payload, before a mapping interprets them.
+use crate::{
+    error::Error,
+    json::{Value, quoted},
+    meter::{Work, prices},
+    number::{Decimal, Rational},
+    text::number_end,
+};
+
+/// The maximum number of characters of a value that an error message includes.
+const DISPLAY_CHARS_MAX: usize = 64;
+/// The maximum length of a coordinate string, in bytes.
+const COORDINATE_BYTES_MAX: usize = 32;
+/// The maximum length of a string that is parsed as a number or boolean, in bytes. It allows for the maximum number of
+/// digits and some whitespace.
+const NUMBER_BYTES_MAX: usize = 1_100;
+/// The maximum size of a number that an error message prints in full, in bits.
+const DISPLAY_BITS_MAX: u64 = 512;
+
+/// A scalar value that a selector found in a payload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum RawValue {
+    Number(Rational),
+    Text(String),
+    Bool(bool),
+    Bytes(Vec<u8>),
+}
+
+impl RawValue {
+    /// Converts a tree value to a scalar. `null` yields `None`.
+    pub(crate) fn from_value(value: &Value) -> Result<Option<Self>, Error> {
+        Ok(Some(match value {
+            Value::Null => return Ok(None),
+            Value::Bool(value) => Self::Bool(*value),
+            Value::Number(number) => Self::Number(number.to_rational()),
+            Value::Text(text) => Self::Text(text.clone()),
+            Value::Bytes(bytes) => Self::Bytes(bytes.clone()),
+            Value::Array(list) => return Err(not_a_scalar(format!("an array of {} elements", list.len()))),
+            Value::Object(members) => match members.get("#text") {
+                // An XML element that has both text and attributes.
+                Some(Value::Text(text)) => Self::Text(text.clone()),
+                _ => return Err(not_a_scalar(format!("an object of {} members", members.len()))),
+            },
+        }))
+    }
+
+    /// Converts the scalar to a tree value.
+    ///
+    /// # Errors
+    /// Returns [`Error::Inexact`] if a number has no finite decimal expansion.
+    pub(crate) fn to_value(&self) -> Result<Value, Error> {
+        Ok(match self {
+            Self::Number(number) => Value::Number(number.to_decimal()?),
+            Self::Text(text) => Value::Text(text.clone()),
+            Self::Bool(value) => Value::Bool(*value),
+            Self::Bytes(bytes) => Value::Bytes(bytes.clone()),
+        })
+    }
+
+    /// Returns the value as a number. Numeric strings are parsed, and booleans become 1 or 0.
+    pub(crate) fn number(&self) -> Option<Rational> {
+        match self {
+            Self::Number(number) => Some(number.clone()),
+            Self::Bool(value) => Some(Rational::from(i64::from(*value))),
+            Self::Text(text) => parse_number(text),
+            Self::Bytes(_) => None,
+        }
+    }
+
+    /// Splits a string such as `21.5 °C` into its number and unit.
+    pub(crate) fn quantity(&self) -> Option<(Rational, &str)> {
+        let Self::Text(text) = self else { return None };
+        let text = text.trim();
+        let (number, unit) = text.split_at_checked(number_end(text)?)?;
+        let is_unit =
+            unit.trim_start().starts_with(|first: char| !first.is_ascii_digit() && !"+-.,:;/".contains(first));
+        parse_number(number).filter(|_| is_unit && parse_number(text).is_none()).map(|number| (number, unit.trim()))
+    }
+
+    /// Parses a coordinate with a hemisphere letter or minutes into degrees, for example `52.52 N`, `N 52 31.2` or
+    /// `52°31'12.0"N`.
+    pub(crate) fn degrees(&self) -> Option<Rational> {
+        let Self::Text(text) = self else { return None };
+        let text = text.trim();
+        if text.len() > COORDINATE_BYTES_MAX {
+            return None;
+        }
+        let is_hemisphere = |c: char| "NSEWnsew".contains(c);
+        let hemisphere = text
+            .chars()
+            .next()
+            .filter(|first| is_hemisphere(*first))
+            .or(text.chars().next_back().filter(|last| is_hemisphere(*last)));
+        let body = text.trim_matches(is_hemisphere).trim();
+        let body = body.strip_prefix('+').unwrap_or(body);
+        let digits = body.strip_prefix('-').unwrap_or(body);
+        let parts: Vec<_> = digits.split(['°', '\'', '"', '′', '″', ' ']).filter(|part| !part.is_empty()).collect();
+        if parts.len() > 3 || (hemisphere.is_none() && parts.len() < 2) {
+            return None;
+        }
+        let (last, whole) = parts.split_last()?;
+        // Only the last part may have a fraction. Otherwise the string could be a coordinate pair such as `52.52 13.4`.
+        let is_integer = |part: &&str| part.bytes().all(|byte| byte.is_ascii_digit());
+        if !whole.iter().all(is_integer) || !last.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+            return None;
+        }
+        let mut degrees = Rational::zero();
+        for (position, part) in parts.iter().enumerate().rev() {
+            let number = parse_number(part)?;
+            // Allow exactly 60, because some devices round 59.96 up to 60.0.
+            if position > 0 && number > Rational::from(60) {
+                return None;
+            }
+            degrees = number.add(&degrees.divide(&Rational::from(60)).ok()?).ok()?;
+        }
+        let is_negative =
+            hemisphere.is_some_and(|hemisphere| "SWsw".contains(hemisphere)) != (digits.len() < body.len());
+        Some(if is_negative { degrees.negated() } else { degrees })
+    }
+
+    /// Returns the "expected" text for a value that is not a number, with a hint at the mapping option that could fix
+    /// it.
+    pub(crate) fn expected_number(&self) -> &'static str {
+        match self {
+            Self::Text(text) if text.len() <= NUMBER_BYTES_MAX && parse_number(&with_point(text, ',')).is_some() => {
+                "a number (set \"point\": \",\" for a decimal comma)"
+            }
+            Self::Text(text) if text.contains(|c: char| c.is_ascii_digit()) => {
+                "a number (use \"match\" to extract it from a string)"
+            }
+            _ => "a number",
+        }
+    }
+
+    /// Converts the value to a string. Numbers become decimal digits, and bytes become `0x`-prefixed hexadecimal.
+    ///
+    /// # Errors
+    /// Returns [`Error::Inexact`] if a number has no finite decimal expansion.
+    pub(crate) fn text(&self) -> Result<String, Error> {
+        Ok(match self {
+            Self::Number(number) => number.to_decimal()?.to_string(),
+            Self::Text(text) => text.clone(),
+            Self::Bool(value) => value.to_string(),
+            Self::Bytes(bytes) => format!("0x{}", alloy_primitives::hex::encode(bytes)),
+        })
+    }
+
+    /// Formats the value for an error message, truncating it if necessary.
+    pub(crate) fn describe(&self) -> String {
+        let text = match self {
+            Self::Number(number) if number.bits() > DISPLAY_BITS_MAX => format!("a number of {} bits", number.bits()),
+            Self::Number(number) => match number.to_decimal() {
+                Ok(number) => number.to_string(),
+                Err(_) => format!("{}/{}", number.numerator(), number.denominator()),
+            },
+            Self::Text(text) => quoted(&text.chars().take(DISPLAY_CHARS_MAX).collect::<String>()),
+            Self::Bool(value) => value.to_string(),
+            Self::Bytes(bytes) => {
+                format!("0x{}", alloy_primitives::hex::encode(bytes.get(..DISPLAY_CHARS_MAX).unwrap_or(bytes)))
+            }
+        };
+        match text.char_indices().nth(DISPLAY_CHARS_MAX) {
+            Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()),
+            None => text,
+        }
+    }
+
+    /// Returns the size in bits of the number, or of the number that a string represents.
+    pub(crate) fn bits(&self) -> u64 {
+        match self {
+            Self::Number(number) => number.bits(),
+            Self::Text(text) => decimal(text).map_or(64, |number| number.bits().max(64)),
+            _ => 64,
+        }
+    }
+
+    /// Charges for converting the value to a number and returns the number. A short string can represent a huge number,
+    /// so the cost is only charged when it is used as one.
+    ///
+    /// # Errors
+    /// Returns an error if the meter is exhausted.
+    pub(crate) fn metered_number(&self, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
+        work.number(self.bits())?;
+        Ok(self.number())
+    }
+
+    /// Returns the number of bytes that cloning the value copies.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
+    }
+
+    /// Returns whether the value [matches](Self::loosely_equals) any of `values`. A numeric string is parsed only once.
+    ///
+    /// # Errors
+    /// Returns an error if the meter is exhausted.
+    pub(crate) fn is_one_of(&self, values: &[Self], work: &mut Work<'_>) -> Result<bool, Error> {
+        if values.is_empty() {
+            return Ok(false);
+        }
+        let each = prices::PARSE_BYTE.max(prices::NUMBER_WORDS.saturating_mul(self.bits().div_ceil(64)));
+        work.spend(each, values.len())?;
+        if matches!(self, Self::Number(_)) {
+            // Comparing a number with strings requires parsing each string.
+            work.spend(prices::PARSE_BYTE, values.iter().map(Self::size).fold(0, usize::saturating_add))?;
+        }
+        let parsed = if let Self::Text(text) = self { parse_number(text).map(Self::Number) } else { None };
+        Ok(values.iter().any(|value| match (self, value) {
+            (Self::Text(_), Self::Number(_)) => parsed.as_ref().is_some_and(|number| value.loosely_equals(number)),
+            _ => value.loosely_equals(self),
+        }))
+    }
+
+    /// Compares two values with the type coercions that `equals`, `absent` and `enum` use.
+    pub(crate) fn loosely_equals(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Number(left), Self::Number(right)) => left == right,
+            (Self::Number(number), Self::Bool(flag)) | (Self::Bool(flag), Self::Number(number)) => {
+                *number == Rational::from(i64::from(*flag))
+            }
+            // XML and text payloads represent every value as a string.
+            (number @ Self::Number(_), Self::Text(text)) | (Self::Text(text), number @ Self::Number(_)) => {
+                parse_number(text) == number.number()
+            }
+            (Self::Bool(is_true), Self::Text(text)) | (Self::Text(text), Self::Bool(is_true)) => {
+                parse_bool(text) == Some(*is_true)
+            }
+            _ => self == other,
+        }
+    }
+}
+
+/// Parses a boolean: `true`, `on`, `yes` or `1`, or their opposites, in any case.
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
+    if text.len() > NUMBER_BYTES_MAX {
+        return None;
+    }
+    let is = |words: [&str; 4]| words.iter().any(|word| word.eq_ignore_ascii_case(text.trim()));
+    if is(["true", "on", "yes", "1"]) { Some(true) } else { is(["false", "off", "no", "0"]).then_some(false) }
+}
+
+/// Parses a numeric string. In addition to JSON syntax, a leading plus sign and a missing integer part are accepted.
+fn parse_number(text: &str) -> Option<Rational> {
+    decimal(text).map(|number| number.to_rational())
+}
+
+/// Parses a numeric string like [`parse_number`], but returns a decimal.
+fn decimal(text: &str) -> Option<Decimal> {
+    if text.len() > NUMBER_BYTES_MAX {
+        return None;
+    }
+    let text = text.trim();
+    let number = Decimal::parse(text).or_else(|error| {
+        let (sign, digits) = match text.strip_prefix('-') {
+            Some(digits) => ("-", digits),
+            None => ("", text.strip_prefix('+').unwrap_or(text)),
+        };
+        let digits = digits.trim_start();
+        let zero = if digits.starts_with('.') { "0" } else { "" };
+        if digits.starts_with(['+', '-']) { Err(error) } else { Decimal::parse(&format!("{sign}{zero}{digits}")) }
+    });
+    number.ok()
+}
+
+/// Normalizes a leading number that uses `point` as its decimal separator. Other dots, commas, apostrophes and spaces
+/// are removed as thousands separators.
+pub(crate) fn with_point(text: &str, point: char) -> String {
+    let text = text.trim();
+    let is_part = |c: char| c.is_ascii_digit() || "+-.,'’\u{a0}\u{202f} ".contains(c);
+    let end = text.find(|c| !is_part(c)).unwrap_or(text.len());
+    let (number, _) = text.split_at_checked(end).unwrap_or((text, ""));
+    let number = number.trim_end();
+    let rest = text.get(number.len()..).unwrap_or_default();
+    let digits = number.chars().filter(|c| *c == point || c.is_ascii_digit() || "+-".contains(*c));
+    let digits: String = digits.map(|c| if c == point { '.' } else { c }).collect();
+    format!("{digits}{rest}")
+}
+
+/// Returns the error for a selector that selects an array or object.
+fn not_a_scalar(found: String) -> Error {
+    Error::InvalidValue { needed: "a scalar value", found }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_coordinates_and_rejects_other_strings() {
+        let degrees = |text: &str| RawValue::Text(text.to_owned()).degrees();
+        for (text, expected) in [
+            ("52.52 N", "52.52"),
+            ("+52.52 N", "52.52"),
+            ("W 13.4", "-13.4"),
+            ("S 33 30", "-33.5"),
+            ("52°30'60.0\"N", "3151/60"),
+            ("-33 30.0", "-33.5"),
+        ] {
+            assert_eq!(degrees(text), Rational::parse(expected).ok(), "{text}");
+        }
+        // No GPS fix, coordinate pairs, and invalid minutes or seconds.
+        for text in
+            ["N", "", "52.52", "52.52 13.4", "52.52 -13.4", "52 -13", "52 60.1 N", "52 30 61 N", "1 2 3 4", "1e1 N"]
+        {
+            assert_eq!(degrees(text), None, "{text}");
+        }
+    }
+}
