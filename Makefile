@@ -27,10 +27,11 @@ demo: ## Run the paper's use cases on four validators, with real brokers and sim
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
+.PHONY: test test-slow test-triggers test-fresh test-abuse sim fuzz clients clients-more browser conformance conformance-iot
 test: test-deps build ## Run the fast tests
 ifeq ($(NEXTEST),yes)
 	cargo nextest run --workspace
+	cargo test --workspace --doc
 else
 	cargo test --workspace --no-fail-fast -- --skip slow_
 endif
@@ -41,6 +42,9 @@ ifeq ($(NEXTEST),yes)
 else
 	cargo test --workspace --no-fail-fast -- slow_ --nocapture --test-threads 1
 endif
+
+test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
+	TRIGGER_SEED=$(SEED) cargo test --package pervade-precompiles --test trigger_model -- slow_ --nocapture
 
 # The Debian releases to test on.
 RELEASES ?= bookworm trixie

@@ -49,11 +49,11 @@ interface IPrecompile {
         RequesterRequests,
         /// The number of open requests to the thing.
         ThingRequests,
-        /// The number of triggers on the property.
-        PropertyTriggers,
-        /// The trigger's time in Unix seconds.
-        TriggerTime,
-        /// The value of radiusMeters.
+        /// The number of triggers on the thing or fleet.
+        ThingTriggers,
+        /// The value of maxPending.
+        PendingFirings,
+        /// The value of radiusMeters, or of a hysteresis in meters.
         RadiusMeters,
         /// The size in bytes of the value.
         ValueBytes,
@@ -78,7 +78,13 @@ interface IPrecompile {
         /// The size in bytes of the mapping.
         MappingBytes,
         /// A size or count in a model, mapping, unit, query or payload.
-        Semantics
+        Semantics,
+        /// The number of intervals from startTime to endTime.
+        ExposureSlots,
+        /// The number of positions in the area.
+        PolygonVertices,
+        /// The value of minReadings.
+        MinReadings
     }
 
     /// @notice The calldata has no function selector.

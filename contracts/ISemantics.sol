@@ -17,6 +17,10 @@ interface ISemantics is IPrecompile {
     /// thing's gateways attested it. Quorum: more than two thirds of them did. Device: the device signed it.
     enum TrustLevel { None, Gateway, Quorum, Device }
 
+    /// @notice The origin of an observation's time. Payload: a timestamp in the payload. Message: the message's own time, which is the
+    /// gateway's arrival time or the signing device's `observedAtMs`. Fallback: a substitute for a time that was missing or implausible.
+    enum TimeSource { Payload, Message, Fallback }
+
     /// @notice The reason for InvalidBinding.
     enum BindingFault {
         /// An event needs a mapping of format AbiEvent, and a function needs one of format AbiCall.
@@ -58,6 +62,7 @@ interface ISemantics is IPrecompile {
         bytes data;
         string unit;
         uint64 timeMs;
+        TimeSource timeSource;
     }
 
     event ModelDefined(bytes32 indexed model, string iri);
@@ -101,6 +106,10 @@ interface ISemantics is IPrecompile {
     /// @notice The value is outside the range of property {property}.
     /// @param property Zero if the result of a conversion does not fit in an int256.
     error OutOfRange(bytes32 property);
+    /// @notice The payload has no timestamp where the mapping expects one.
+    error TimeNotFound();
+    /// @notice The payload's time {timeMs} is more than {toleranceSeconds} seconds before the message's time. Check the device's clock.
+    error TimeTooOld(uint64 timeMs, uint64 toleranceSeconds);
 
     /// @notice Defines a model. Defining the same model again has no effect.
     /// @return model keccak256(abi.encode(iri, properties)).

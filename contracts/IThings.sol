@@ -31,7 +31,21 @@ interface IThings is IPrecompile {
     /// Settled: it has an outcome and its callback is scheduled. Parked: its callback failed and can be retried.
     enum Status { None, Pending, Queued, Settled, Fulfilled, Failed, Expired, Canceled, Parked }
 
-    enum TriggerKind { AtTime, Every, Threshold, Colocated, Encountered, Published }
+    /// @notice The condition of a trigger. docs/reference/triggers.md specifies each kind.
+    enum TriggerKind { AtTime, Every, Threshold, Colocated, Encountered, Published, Sustained, Exposure, Silence, Geofence }
+
+    /// @notice The status of a trigger. A suspended or ended trigger evaluates nothing, but can still have firings to deliver.
+    enum TriggerStatus { None, Active, Suspended, Ended }
+
+    /// @notice The reason why an action is called. Triggered and Cleared are firings, and the others are notices.
+    /// Triggered: the condition is met. Cleared: a silent subject has reported again, or a position has left a geofence.
+    /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
+    /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
+    /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger or retired the thing.
+    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended }
+
+    /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay. NotAuthorized: its owner has no watch grant.
+    enum SuspensionReason { None, Underfunded, NotAuthorized }
 
     enum Comparison { Less, LessOrEqual, Equal, NotEqual, GreaterOrEqual, Greater }
 
@@ -73,12 +87,24 @@ interface IThings is IPrecompile {
     enum TriggerFault {
         /// The values of action and actionGas must not be zero.
         MissingAction,
-        /// An Every trigger needs an interval of at least one second.
+        /// Every and Exposure triggers need an interval of at least one second.
         MissingInterval,
         /// Colocated and Encountered triggers need two different things.
         SameThing,
-        /// A Threshold trigger needs a property and a hysteresis below 2^255.
-        MalformedThreshold
+        /// Threshold, Sustained and Exposure triggers need a property.
+        MissingProperty,
+        /// The hysteresis must be below 2^255.
+        HysteresisTooLarge,
+        /// A Silence trigger needs a duration, and a Sustained trigger needs a duration or minReadings.
+        MissingDuration,
+        /// The endTime must be later than startTime; an Exposure trigger needs one, a whole number of intervals after startTime.
+        InvalidPeriod,
+        /// The area must be one position with a nonzero radiusMeters, or at least 3 positions that span less than 180 degrees of longitude.
+        InvalidArea,
+        /// The startTime, endTime, duration and interval must be in seconds and below 2^37.
+        TimeOutOfRange,
+        /// The value of maxFeePerGas must be at least the block's base fee.
+        FeeCapTooLow
     }
 
     // The enum types are qualified so that alloy can resolve them where IContractDatabase uses this struct.
@@ -99,24 +125,47 @@ interface IThings is IPrecompile {
         uint128 maxFeePerGas;   // In wei. The callback is postponed while gas costs more.
     }
 
+    // alloy supports structs of at most 24 members, which this one has.
+    /// @notice The configuration of a trigger. Leave the fields that its kind does not use at zero.
     struct Trigger {
         TriggerKind kind;
-        bytes32 thing;          // The thing or fleet whose observations are evaluated.
+        bytes32 thing;          // The thing or fleet whose readings are evaluated.
         bytes32 otherThing;     // Colocated, Encountered.
-        bytes32 model;          // Threshold, Published.
-        bytes32 property;       // Threshold, Published. For Published, zero matches every message.
-        Comparison comparison;  // Threshold.
-        int256 threshold;       // Threshold, in units of 10**exponent.
+        bytes32 subject;        // Zero matches every subject.
+        bytes32 model;
+        bytes32 property;       // Published, Silence: zero matches each message once. Geofence, Colocated: zero matches every position.
+        bytes32 mappingId;      // Zero matches every mapping.
+        TrustLevel minTrustLevel;
+        uint64 startTime;       // AtTime, Every: the first firing. Other kinds ignore earlier readings.
+        uint64 endTime;         // Readings at or after this time are ignored. Zero means no end.
+        Comparison comparison;  // Threshold, Sustained, Exposure.
+        int256 threshold;       // Threshold, Sustained, Exposure: the limit, in units of 10**exponent.
         int8 exponent;
-        uint256 hysteresis;     // The margin that re-arms the trigger. Threshold: in the threshold's units. Colocated: in meters.
-        uint32 radiusMeters;    // Colocated.
-        uint64 maxAge;          // The maximum age of an observation in seconds. Zero means no limit.
-        uint64 firstTime;       // AtTime, Every.
-        uint64 interval;        // Every: the period. Other kinds: the minimum time between two firings.
+        uint256 hysteresis;     // The margin that re-arms the trigger, in the threshold's units or in meters.
+        uint32 minReadings;     // Sustained.
+        uint64 duration;        // Sustained, Exposure, Silence: in seconds.
+        uint64 interval;        // In seconds. Every: the period. Exposure: the length of a slot. Sustained, Colocated, Encountered:
+                                // the maximum time between two readings, or zero for no limit.
+        uint32 radiusMeters;    // Colocated, and a circular Geofence.
+        int256[] area;          // Geofence: the center, or 3 to 16 vertices, packed as ISemantics positions.
         uint32 maxFirings;      // Zero means no limit.
-        bytes4 action;          // The selector of f(uint256 triggerId, bytes32 thing, bytes32 otherThing, int256 number, int8 exponent, uint64 timeMs).
+        uint32 maxPending;      // The capacity of the queue. Zero means 1,024.
+        bytes4 action;          // The selector of f(uint256 triggerId, Firing firing).
         uint32 actionGas;
-        uint128 maxFeePerGas;
+        uint128 maxFeePerGas;   // In wei. The action is postponed while gas costs more.
+    }
+
+    /// @notice The argument of a trigger's action: a firing or a notice.
+    struct Firing {
+        FiringKind kind;
+        uint64 number;          // 1, 2, 3 and so on, without gaps. Zero for a notice.
+        uint64 dropped;         // The number of firings that were dropped since the previous call.
+        bytes32 thing;          // The device. For a trigger on a fleet, the instance.
+        bytes32 subject;
+        int256 value;           // In units of 10**exponent.
+        int8 exponent;
+        uint64 timeMs;
+        bool late;              // The reading was older than one that the trigger had already seen.
     }
 
     /// @notice A message from a device. The device signs the EIP-712 struct
@@ -150,13 +199,23 @@ interface IThings is IPrecompile {
     /// @param code One of the codes of publishBatch.
     event MessageRejected(bytes32 indexed thing, uint64 indexed sequence, uint16 code);
     event TriggerCreated(uint256 indexed triggerId, bytes32 indexed thing, address indexed owner);
-    event Triggered(uint256 indexed triggerId, uint32 firing, bool succeeded);
+    /// @notice Emitted for each call of an action.
+    event Triggered(uint256 indexed triggerId, Firing firing, bool succeeded);
     /// @param output The first 256 bytes of the action's revert data. Empty if the action ran out of gas.
     event ActionFailed(uint256 indexed triggerId, bytes output);
     /// @param output The first 256 bytes of the callback's revert data. Empty if the callback ran out of gas.
     event CallbackFailed(uint256 indexed requestId, bytes output);
-    event TriggerSuspended(uint256 indexed triggerId);
+    event TriggerSuspended(uint256 indexed triggerId, SuspensionReason reason);
+    event TriggerResumed(uint256 indexed triggerId);
     event TriggerDeleted(uint256 indexed triggerId);
+    /// @param gas The gas that the transaction used to evaluate triggers. The owners of the triggers paid for it, not the sender.
+    event TriggersEvaluated(uint256 gas);
+    /// @notice The evaluation budget ran out before `messages` messages were fully evaluated.
+    /// @param thing The trigger's thing or fleet.
+    /// @param triggerId The affected trigger, or 0 for all active triggers on `thing`.
+    event MessagesSkipped(bytes32 indexed thing, uint256 indexed triggerId, uint64 messages);
+    event BindingGranted(bytes32 indexed thing, address indexed consumer, uint64 expiry);
+    event BindingReleased(bytes32 indexed thing, address indexed consumer);
     event Funded(address indexed account, uint256 value);
     event Withdrawn(address indexed account, address to, uint256 value);
 
@@ -200,6 +259,14 @@ interface IThings is IPrecompile {
     error TriggerEnded(uint256 triggerId);
     /// @notice Trigger {triggerId} is not suspended.
     error TriggerNotSuspended(uint256 triggerId);
+    /// @notice Trigger {triggerId} is not an Exposure trigger.
+    error NotExposure(uint256 triggerId);
+    /// @notice A binding grant forbids this change until time {until}; wait until then, or ask the consumer to release the grant.
+    error Bound(uint64 until);
+    /// @notice A binding grant must include the watch operation and expire in the future.
+    error InvalidBindingGrant();
+    /// @notice Account {consumer} has no binding grant on this thing.
+    error NotBound(address consumer);
     /// @notice The funds are insufficient: {needed} wei are needed.
     error Underfunded(uint256 needed);
     /// @notice Only a contract can create requests and triggers, because it has to receive the call.
@@ -236,6 +303,13 @@ interface IThings is IPrecompile {
     function thingOf(bytes32 thing) external view returns (string memory id, address owner, uint64 generation, KeyType keyType, bytes memory key, bytes memory description);
     function gatewaysOf(bytes32 thing) external view returns (address[] memory);
     function grantOf(bytes32 thing, address consumer) external view returns (uint8 operations, uint64 expiry);
+    /// @notice Like grant, but the owner cannot withdraw the grant, delete the consumer's triggers, or reconfigure, transfer or retire the
+    /// thing until `expiry`. A binding grant on an instance also locks the settings of its fleet.
+    function grantBinding(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;
+    /// @notice Turns a binding grant into an ordinary one. The consumer can call this at any time, and anyone can after the expiry.
+    function releaseBinding(bytes32 thing, address consumer) external;
+    /// @return expiry Zero if the consumer has no binding grant in force on the thing or its fleet.
+    function boundUntil(bytes32 thing, address consumer) external view returns (uint64 expiry);
 
     /// @notice Registers a fleet with its Thing Model. The instances inherit the fleet's owner, gateways, minimum trust level and
     /// grants, which are set with the functions above. Retiring a fleet retires its instances.
@@ -288,16 +362,31 @@ interface IThings is IPrecompile {
     /// @notice Returns isPublished(things[i], sequences[i]) for up to one batch of messages. Unknown things yield false.
     function arePublished(bytes32[] calldata things, uint64[] calldata sequences) external view returns (bool[] memory);
 
-    /// @notice Creates a trigger that calls the caller. The value sent is added to the caller's balance in this precompile.
+    /// @return value The amount in wei that createTrigger reserves to pay for the Suspended and Ended notices.
+    function triggerDeposit(Trigger calldata trigger) external view returns (uint256 value);
+    /// @notice Creates a trigger that calls the caller. The value sent is added to the caller's balance in this precompile. The deposit is
+    /// reserved from that balance, and the rest pays for evaluation and delivery.
     function createTrigger(Trigger calldata trigger) external payable returns (uint256 triggerId);
-    /// @notice Creates a trigger that ignores observations whose trust level is below `minimum`.
-    function createTriggerWithTrustLevel(Trigger calldata trigger, TrustLevel minimum) external payable returns (uint256 triggerId);
-    function triggerTrustLevelOf(uint256 triggerId) external view returns (TrustLevel minimum);
-    /// @notice Deletes a trigger. The caller must own the trigger or one of the things that it watches.
+    /// @notice Deletes a trigger. The caller must own the trigger, or one of the things that it watches unless a binding grant is in force.
+    /// For the trigger's owner, this succeeds even if the trigger has already ended.
     function deleteTrigger(uint256 triggerId) external;
-    /// @notice Resumes a trigger that was suspended because its owner lacked funds or a grant.
+    /// @notice Resumes a suspended trigger once its owner has funds and a grant again. Any account can call this. The value sent is added
+    /// to the balance of the trigger's owner.
     function resumeTrigger(uint256 triggerId) external payable;
-    function triggerOf(uint256 triggerId) external view returns (address owner, Trigger memory trigger, uint32 firings, bool suspended);
+    /// @return owner The contract that created the trigger.
+    /// @return trigger The configuration.
+    /// @return status The status.
+    /// @return firings The number of firings that have been queued, including those already delivered.
+    /// @return pending_ The number of firings and notices in the queue.
+    function triggerOf(uint256 triggerId) external view returns (address owner, Trigger memory trigger, TriggerStatus status, uint64 firings, uint32 pending_);
+    /// @return messages The number of skipped messages for which no Skipped notice has been queued yet.
+    function skippedOf(uint256 triggerId) external view returns (uint64 messages);
+    /// @notice Sums up the slots of an Exposure trigger that overlap the range from `fromTime` up to but excluding `toTime`.
+    /// @param thing The device. For a trigger on a fleet, the instance.
+    /// @return exposedSeconds The length of the slots with a reading beyond the limit.
+    /// @return coveredSeconds The length of the slots with any reading.
+    /// @return totalSeconds The length of all slots.
+    function exposureOf(uint256 triggerId, bytes32 thing, bytes32 subject, uint64 fromTime, uint64 toTime) external view returns (uint64 exposedSeconds, uint64 coveredSeconds, uint64 totalSeconds);
 
     /// @notice Adds the value sent to the balance from which `account` pays for callbacks and triggers.
     function fund(address account) external payable;

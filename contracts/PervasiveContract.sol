@@ -2,13 +2,14 @@
 pragma solidity ^0.8.24;
 
 import {DatabaseClient} from "./DatabaseClient.sol";
+import {IThings} from "./IThings.sol";
 import {SemanticClient} from "./SemanticClient.sol";
 import {Services} from "./Services.sol";
 import {ThingClient} from "./ThingClient.sol";
 import {TriggerClient} from "./TriggerClient.sol";
 
 /// @title Base contract for a named, upgradable application that uses things, the Contract Database and Semantics
-/// @notice `_read`, `_write` and `_invoke` send requests to things, and the `_create...Trigger` functions react to
+/// @notice `_read`, `_write` and `_invoke` send requests to things, and `_createTrigger` reacts to
 /// their data. `_put` and `_append` store values, and `latestNumber` reads an observation in any unit. The next version
 /// is deployed with the address of this one. `handOver` then transfers the data and the service name to it.
 ///
@@ -46,5 +47,5 @@ abstract contract PervasiveContract is ThingClient, TriggerClient, DatabaseClien
     }
 
     /// @dev Override this function to handle trigger firings.
-    function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64) internal virtual override {}
+    function _onFiring(uint256, IThings.Firing calldata) internal virtual override {}
 }

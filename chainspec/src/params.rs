@@ -57,7 +57,8 @@ pub const EMPTY_BLOCK_PERIOD_MS_DEFAULT: u64 = 10_000;
 
 // --- Consensus ------------------------------------------------------------------------------------------
 
-/// The maximum time by which a new proposal's timestamp may lag behind the voter's clock, in milliseconds.
+/// The maximum time by which a new proposal's timestamp may lag behind the voter's clock, in milliseconds. A voter
+/// extends it by as much as its propose timeout has grown at the current height.
 pub const PROPOSAL_AGE_MS_MAX: u64 = 5_000;
 /// The maximum time by which a new proposal's timestamp may be ahead of the voter's clock, in milliseconds.
 pub const PROPOSAL_AHEAD_MS_MAX: u64 = 1_000;
@@ -156,8 +157,14 @@ pub const CALLBACK_OVERHEAD_GAS: u64 = 500_000;
 /// The largest callback must fit, or it would block the queue forever. This is also the gas limit of the transaction
 /// that enacts a delayed proposal.
 pub const SYSTEM_GAS_MIN: u64 = 2_600_000;
-/// The maximum gas that a trigger's owner pays for evaluating one observation.
-pub const EVALUATION_GAS: u64 = 20_000;
+/// The maximum gas for evaluating the triggers on the messages of one call. Only the triggers' owners pay for it.
+pub const EVALUATION_GAS_MAX: u64 = 64_000_000;
+/// The gas that the balance of a trigger's owner must cover before a message or reading is evaluated.
+pub const EVALUATION_BALANCE_GAS: u64 = 500_000;
+/// The gas that a trigger's owner pays for each check of a `Silence` timer.
+pub const TIMER_CHECK_GAS: u64 = 20_000;
+/// The maximum number of triggers' timers that a block checks. Ending a trigger of a retired fleet counts as one check.
+pub const TIMER_CHECKS_MAX: usize = 1_024;
 /// The maximum number of promotions per block. A promotion moves all of one payer's calls that are due in a given
 /// second into the queue.
 pub const PROMOTIONS_MAX: usize = 1_024;

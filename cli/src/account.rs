@@ -21,8 +21,14 @@ const PRICING: PricingPolicy = PricingPolicy { gas_margin_divisor: 5, ..PricingP
 /// The node to connect to and the account to send from.
 #[derive(Debug, Clone, Args)]
 pub struct AccountArgs {
-    /// JSON-RPC URL of the node, which must serve the eth and pervade namespaces
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node, which must serve the eth and pervade namespaces. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
     /// Keystore (version 3) of the sending account. On a development chain, defaults to the first funded account, or to
     /// the validator's account for votes with --dev

@@ -32,16 +32,17 @@ fn revert_hint(output: &[u8], is_of_things: bool) -> Option<&'static str> {
 /// A connection to a running node. Its responses are not verified.
 #[derive(Debug, Clone)]
 pub struct Remote {
+    /// The URL without its API key.
     url: String,
     /// The client, or `None` if the URL is invalid, in which case every call fails.
     client: Option<HttpRpcClient>,
 }
 
 impl Remote {
-    /// Creates a client for the node at `url`, which has the form `http://host:port`.
+    /// Creates a client for the node at `url`, which has the form `http://host:port` or `http://host:port/KEY`.
     pub fn new(url: impl Into<String>) -> Self {
         let url = url.into();
-        Self { client: HttpRpcClient::new(&url).ok(), url }
+        Self { client: HttpRpcClient::new(&url).ok(), url: rpc::redact_url(&url) }
     }
 
     /// Returns an error that names this node.

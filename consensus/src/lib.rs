@@ -106,7 +106,7 @@ pub use files::{
 pub use gossip::{CONSENSUS_MESSAGE_BYTES_MAX, PART_MESSAGE_BYTES_MAX};
 pub use machine::{ConsensusSettings, Machine, MachineStatus};
 pub use message::{SignedProposal, SignedVote};
-pub use notice::{Notice, SigningDisabledReason, Step};
+pub use notice::{Notice, RoundStep, SigningDisabledReason};
 pub use peer::PeerId;
 pub use persist::Persist;
 pub use random::SplitMix64;

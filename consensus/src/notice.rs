@@ -22,7 +22,7 @@ pub enum Notice {
         /// The round of the step.
         round: u32,
         /// The step that timed out.
-        step: Step,
+        step: RoundStep,
     },
     /// A round ended without a proposal from its proposer.
     MissedProposal {
@@ -159,7 +159,7 @@ pub enum Notice {
 
 /// A step of a round that can time out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
+pub enum RoundStep {
     /// Waiting for the proposal.
     Propose,
     /// Waiting for prevotes.

@@ -1,25 +1,27 @@
 //! Consensus timeouts. They are local settings: nodes that use different values remain safe.
 //!
-//! Timeouts grow with the round so that they eventually exceed the network delay. They are also capped, so that a
-//! network that lost its quorum for an hour recovers within seconds. Rounds do not advance without a quorum, and votes
-//! are rebroadcast at least every 1.25 seconds. Once the quorum returns, the next block therefore takes at most one
-//! rebroadcast interval, the rest of the current round, and one more round.
-use crate::notice::Step;
+//! Step timeouts have no maximum, because Tendermint is live only if they eventually exceed the time that it takes to
+//! build, send and execute a block. They start again at every height, and grow only after a *slow round*: one in which
+//! this node ran out of time. An outage therefore does not lengthen them. Rounds do not advance without a quorum, and a
+//! round that a quorum rejects promptly is not slow. Votes are rebroadcast at least every 1.25 seconds, so once the
+//! quorum returns, the next block takes at most one rebroadcast interval, the rest of the current round, and one more
+//! round.
+use crate::notice::RoundStep;
+use pervade_chainspec::params::PROPOSAL_AGE_MS_MAX;
 
-/// The propose timeout in round 0, in milliseconds. It allows time to build, send and execute a full block.
+/// The initial propose timeout, in milliseconds. It allows time to build, send and execute a full block.
 pub(crate) const PROPOSE_MS: u64 = 1_000;
-/// The propose timeout in round 0 for a proposer that is considered offline, in milliseconds.
+/// The initial propose timeout for a proposer that is considered offline, in milliseconds.
 pub(crate) const PROPOSE_OFFLINE_MS: u64 = 250;
-/// The increase of the propose timeout per round, in milliseconds.
+/// The increase of the propose timeout per slow round, in milliseconds.
 pub(crate) const PROPOSE_STEP_MS: u64 = 500;
-/// The maximum propose timeout, in milliseconds.
-pub(crate) const PROPOSE_MS_MAX: u64 = 4_000;
-/// The prevote and precommit timeout in round 0, in milliseconds. It starts once a quorum has voted without agreeing.
+/// The multiple of a block's execution time that a proposal needs. The proposer executes the block, the voter executes
+/// it again, and the third part is a margin.
+pub(crate) const EXECUTIONS_PER_PROPOSAL: u64 = 3;
+/// The initial prevote and precommit timeout, in milliseconds. It starts once a quorum has voted without agreeing.
 pub(crate) const VOTES_MS: u64 = 400;
-/// The increase of the vote timeout per round, in milliseconds.
+/// The increase of the vote timeout per slow round, in milliseconds.
 pub(crate) const VOTES_STEP_MS: u64 = 200;
-/// The maximum vote timeout, in milliseconds.
-pub(crate) const VOTES_MS_MAX: u64 = 1_500;
 /// The initial interval for rebroadcasting votes in an undecided round, in milliseconds. It doubles each time.
 pub(crate) const REBROADCAST_MS: u64 = 300;
 /// The maximum rebroadcast interval before jitter, in milliseconds.
@@ -60,9 +62,9 @@ pub(crate) const NIL_ROUND_MS_MAX: u64 = 1_000;
 
 const _: () = {
     assert!(OFFLINE_MS > 3 * (REBROADCAST_MS_MAX + REBROADCAST_JITTER_MS) && OFFLINE_MS < STALL_MS);
-    assert!(PROPOSE_OFFLINE_MS < PROPOSE_MS && PROPOSE_MS <= PROPOSE_MS_MAX);
-    let longest_round = PROPOSE_MS_MAX + 2 * VOTES_MS_MAX;
-    assert!(REBROADCAST_MS_MAX + REBROADCAST_JITTER_MS + 2 * VOTES_MS_MAX + longest_round < 12_000);
+    assert!(PROPOSE_OFFLINE_MS < PROPOSE_MS);
+    // Validators enter a round up to one precommit timeout apart, so the propose timeout must outgrow that timeout.
+    assert!(PROPOSE_STEP_MS > VOTES_STEP_MS);
 };
 
 /// Returns the interval before the next rebroadcast, in milliseconds and without jitter.
@@ -70,12 +72,53 @@ pub(crate) fn rebroadcast_ms(rebroadcasts: u32) -> u64 {
     REBROADCAST_MS.saturating_mul(2_u64.saturating_pow(rebroadcasts)).min(REBROADCAST_MS_MAX)
 }
 
-/// Returns the timeout of a step, in milliseconds.
-pub(crate) fn step_timeout_ms(step: Step, round: u32, proposer_is_offline: bool) -> u64 {
-    let (base, step, max) = match step {
-        Step::Propose if proposer_is_offline => (PROPOSE_OFFLINE_MS, PROPOSE_STEP_MS, PROPOSE_MS_MAX),
-        Step::Propose => (PROPOSE_MS, PROPOSE_STEP_MS, PROPOSE_MS_MAX),
-        Step::Prevote | Step::Precommit => (VOTES_MS, VOTES_STEP_MS, VOTES_MS_MAX),
-    };
-    base.saturating_add(step.saturating_mul(round.into())).min(max)
+/// The step timeouts of one height.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StepTimeouts {
+    slow_rounds: u32,
+    last_slow_round: Option<u32>,
+    /// The longest time that this node took to build or validate a block, in milliseconds.
+    execution_ms: u64,
+}
+
+impl StepTimeouts {
+    /// Records that this node ran out of time in a round. Each round counts once.
+    pub(crate) fn on_slow_round(&mut self, round: u32) {
+        if self.last_slow_round < Some(round) {
+            self.last_slow_round = Some(round);
+            self.slow_rounds = self.slow_rounds.saturating_add(1);
+        }
+    }
+
+    /// Records the time that this node took to build or validate a block, in milliseconds.
+    pub(crate) fn on_executed(&mut self, elapsed_ms: u64) {
+        self.execution_ms = self.execution_ms.max(elapsed_ms);
+    }
+
+    /// Returns the timeout of a step, in milliseconds.
+    pub(crate) fn step_ms(&self, step: RoundStep, proposer_is_offline: bool) -> u64 {
+        match step {
+            RoundStep::Propose if proposer_is_offline => self.propose_ms(PROPOSE_OFFLINE_MS),
+            RoundStep::Propose => self.propose_ms(PROPOSE_MS),
+            RoundStep::Prevote | RoundStep::Precommit => self.linear_ms(VOTES_MS, VOTES_STEP_MS),
+        }
+    }
+
+    /// Returns the maximum age of a fresh proposal's timestamp, in milliseconds. A block gets its timestamp before it
+    /// is built, so this limit grows with the propose timeout.
+    pub(crate) fn proposal_age_ms(&self) -> u64 {
+        PROPOSAL_AGE_MS_MAX.saturating_add(self.propose_ms(PROPOSE_MS).saturating_sub(PROPOSE_MS))
+    }
+
+    /// Grows linearly, but doubles while the timeout is too short for the blocks that this node has executed. It never
+    /// jumps to the measured time, which may include a suspension of the host.
+    fn propose_ms(&self, initial_ms: u64) -> u64 {
+        let needed_ms = self.execution_ms.saturating_mul(EXECUTIONS_PER_PROPOSAL);
+        let doubled_ms = initial_ms.saturating_mul(2_u64.saturating_pow(self.slow_rounds));
+        self.linear_ms(initial_ms, PROPOSE_STEP_MS).max(doubled_ms.min(needed_ms))
+    }
+
+    fn linear_ms(&self, initial_ms: u64, step_ms: u64) -> u64 {
+        initial_ms.saturating_add(step_ms.saturating_mul(self.slow_rounds.into()))
+    }
 }

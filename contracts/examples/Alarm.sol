@@ -6,7 +6,7 @@ import {TriggerClient} from "../TriggerClient.sol";
 
 /// @title Raises an alarm when a thing's value exceeds a limit
 /// @notice The thing's owner grants this contract permission to watch it. `arm` creates a trigger, after which the
-/// chain calls `onThreshold` automatically. The value sent to `arm` pays for these calls.
+/// chain calls `_onFiring` once for each excursion. The value sent to `arm` pays for the trigger and its deposit.
 contract Alarm is TriggerClient {
     address public immutable owner = msg.sender;
     uint256 public trigger;
@@ -16,7 +16,7 @@ contract Alarm is TriggerClient {
     int8 public exponent;
     uint64 public timeMs;
 
-    event TooHigh(bytes32 indexed thing, int256 number, int8 exponent, uint64 timeMs);
+    event TooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
 
     error NotOwner(address caller);
     error AlreadyArmed();
@@ -32,26 +32,22 @@ contract Alarm is TriggerClient {
     /// @param limit The limit, in whole units of the model. The alarm resets when the value falls one unit below it.
     function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable onlyOwner {
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _createThresholdTrigger(thing, model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0, 1);
+        IThings.Trigger memory settings =
+            _thresholdTrigger(thing, Condition(model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0));
+        settings.hysteresis = 1;
+        trigger = _createTrigger(settings, msg.value);
     }
 
     /// @notice Deletes the trigger and refunds the unused balance. `arm` can then set another limit.
     function disarm() external onlyOwner {
-        // The thing's owner may have deleted the trigger already.
-        try TRIGGERS.deleteTrigger(trigger) {} catch {}
+        _deleteTrigger(trigger);
         trigger = 0;
-        (uint256 unused,) = TRIGGERS.balanceOf(address(this));
-        TRIGGERS.withdraw(owner, unused);
+        _withdrawTriggerFunds(owner);
     }
 
-    function _onTrigger(uint256, bytes32 thing, bytes32, int256 number_, int8 exponent_, uint64 timeMs_) internal override {
-        onThreshold(thing, number_, exponent_, timeMs_);
-    }
-
-    /// @dev Handles a value above the limit.
-    function onThreshold(bytes32 thing, int256 number_, int8 exponent_, uint64 timeMs_) private {
+    function _onFiring(uint256, IThings.Firing calldata firing) internal override {
         alarms++;
-        (number, exponent, timeMs) = (number_, exponent_, timeMs_);
-        emit TooHigh(thing, number_, exponent_, timeMs_);
+        (number, exponent, timeMs) = (firing.value, firing.exponent, firing.timeMs);
+        emit TooHigh(firing.thing, firing.subject, firing.value, firing.exponent, firing.timeMs);
     }
 }

@@ -6,9 +6,12 @@ import {TriggerClient} from "../TriggerClient.sol";
 
 /// @title An escrow that pays the supplier when a container reaches the retailer
 /// @notice The container has arrived when it is within 50 meters of the retailer, based on signed positions that are
-/// less than a minute old. The payment needs no user transaction. If the deadline passes first, the customer can claim
-/// a refund.
+/// at most a minute apart. The payment needs no user transaction. If the deadline passes first, the customer can claim
+/// a refund. ColdChain.sol is a more complete escrow.
 contract AssetTracking is TriggerClient {
+    /// @dev The maximum time between the two positions, in seconds.
+    uint64 private constant MAX_GAP = 60;
+
     address public immutable customer;
     address payable public immutable supplier;
     bytes32 public immutable container;
@@ -35,25 +38,25 @@ contract AssetTracking is TriggerClient {
     function arm() external payable {
         if (msg.sender != customer) revert NotCustomer(msg.sender);
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _createProximityTrigger(container, retailer, 50, 20, 60, 0);
+        IThings.Trigger memory settings = _colocatedTrigger(container, retailer, 50, MAX_GAP);
+        settings.hysteresis = 20;
+        // The trigger releases funds, so it requires device signatures instead of gateway attestations.
+        settings.minTrustLevel = IThings.TrustLevel.Device;
+        settings.startTime = uint64(block.timestamp);
+        trigger = _createTrigger(settings, msg.value);
     }
 
     /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
     function refund() external {
         if (block.timestamp <= deadline) revert TooEarly(deadline);
-        (uint256 unused,) = TRIGGERS.balanceOf(address(this));
-        TRIGGERS.withdraw(customer, unused);
+        _deleteTrigger(trigger);
+        _withdrawTriggerFunds(customer);
         _pay(customer);
     }
 
-    /// @dev The trigger releases funds, so it requires device signatures instead of gateway attestations.
-    function _minTrustLevel() internal pure override returns (IThings.TrustLevel) {
-        return IThings.TrustLevel.Device;
-    }
-
-    function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64 timeMs) internal override {
+    function _onFiring(uint256, IThings.Firing calldata firing) internal override {
         if (block.timestamp > deadline || price == 0) return;
-        emit Arrived(timeMs, price);
+        emit Arrived(firing.timeMs, price);
         _pay(supplier);
     }
 

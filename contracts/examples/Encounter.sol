@@ -16,6 +16,8 @@ contract Encounter is TriggerClient, SemanticClient {
     bytes32 public immutable model;
     bytes32 internal constant SENT = keccak256("urn:pervade:property:nonceSent");
     bytes32 internal constant RECEIVED = keccak256("urn:pervade:property:nonceReceived");
+    /// @dev The maximum time between the two reports, in seconds.
+    uint64 private constant MAX_GAP = 30;
 
     bytes32 public immutable courier;
     bytes32 public immutable door;
@@ -37,23 +39,22 @@ contract Encounter is TriggerClient, SemanticClient {
     function arm() external payable {
         if (msg.sender != customer) revert NotCustomer(msg.sender);
         if (trigger != 0) revert AlreadyArmed();
-        trigger = _createEncounterTrigger(courier, door, 30, 0);
+        IThings.Trigger memory settings = _encounteredTrigger(courier, door, MAX_GAP);
+        // The trigger releases funds, so it requires device signatures instead of gateway attestations.
+        settings.minTrustLevel = IThings.TrustLevel.Device;
+        settings.startTime = uint64(block.timestamp);
+        trigger = _createTrigger(settings, msg.value);
     }
 
     /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
     function refund() external {
         if (block.timestamp <= deadline) revert TooEarly(deadline);
-        (uint256 unused,) = TRIGGERS.balanceOf(address(this));
-        TRIGGERS.withdraw(customer, unused);
+        _deleteTrigger(trigger);
+        _withdrawTriggerFunds(customer);
         _payAll(customer);
     }
 
-    /// @dev The trigger releases funds, so it requires device signatures instead of gateway attestations.
-    function _minTrustLevel() internal pure override returns (IThings.TrustLevel) {
-        return IThings.TrustLevel.Device;
-    }
-
-    function _onTrigger(uint256, bytes32, bytes32, int256, int8, uint64) internal override {
+    function _onFiring(uint256, IThings.Firing calldata) internal override {
         if (delivered || block.timestamp > deadline) return;
         if (!_receivedNonce(courier, door) || !_receivedNonce(door, courier)) return;
         delivered = true;

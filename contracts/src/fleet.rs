@@ -72,7 +72,7 @@ pub fn instance_name(fleet: B256, id: &str) -> B256 {
 ///
 /// # Errors
 /// Returns an error if a value is missing.
-pub fn describe(model: &str, (fleet_id, id): (&str, &str), values: &[(&str, &str)]) -> Result<String, String> {
+pub fn describe(model: &str, fleet_id: &str, id: &str, values: &[(&str, &str)]) -> Result<String, String> {
     let model = model.replace(MODEL_TYPE, "\"Thing\"").replace(&format!("\"{fleet_id}\""), &format!("\"{id}\""));
     fill(&model, values, String::push_str)
 }
@@ -103,7 +103,7 @@ mod tests {
     fn values_are_percent_encoded_only_in_the_id() {
         let (fleet, values) = ("urn:x:{{N}}", [("N", "Küche 1")]);
         let id = instance_id(fleet, &values).unwrap();
-        let described = describe(r#"["tm:ThingModel","urn:x:{{N}}","z/{{N}}"]"#, (fleet, &id), &values);
+        let described = describe(r#"["tm:ThingModel","urn:x:{{N}}","z/{{N}}"]"#, fleet, &id, &values);
         assert_eq!(described.unwrap(), r#"["Thing","urn:x:K%C3%BCche%201","z/Küche 1"]"#);
     }
 

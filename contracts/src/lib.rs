@@ -26,6 +26,7 @@ pub mod fleet;
 pub mod limits;
 mod requests;
 mod signed;
+mod triggers;
 
 pub use abi::{IContractDatabase, IGovernance, IPrecompile, ISemantics, IThings};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};

@@ -43,14 +43,24 @@ pub const READ_AT_SECONDS: u64 = 1 << 28;
 /// After this time, the same payload is a new message. It is twice the longest time that a gateway waits before it
 /// takes over from three others.
 pub const SAME_MESSAGE_SECONDS: u64 = 60;
-/// The maximum number of triggers on one property of a thing. Each observation evaluates all of them.
-pub const WATCHERS_MAX: u64 = 64;
-/// The maximum radius of a `Colocated` trigger in meters.
+/// The maximum number of active and suspended triggers on one thing or fleet.
+pub const THING_TRIGGERS_MAX: u64 = 64;
+/// The default capacity of a trigger's queue.
+pub const PENDING_FIRINGS_DEFAULT: u32 = 1_024;
+/// The maximum capacity of a trigger's queue.
+pub const PENDING_FIRINGS_MAX: u32 = 65_536;
+/// The maximum number of slots of an `Exposure` trigger. At one minute each, they last three weeks.
+pub const EXPOSURE_SLOTS_MAX: u64 = 32_768;
+/// The maximum `minReadings` of a `Sustained` trigger.
+pub const SUSTAINED_READINGS_MAX: u32 = 65_535;
+/// The maximum number of vertices of a `Geofence` trigger's polygon.
+pub const POLYGON_VERTICES_MAX: u64 = 16;
+/// The maximum radius and hysteresis of a `Colocated` or `Geofence` trigger in meters.
 pub const RADIUS_METERS_MAX: u32 = 100_000;
 /// The maximum gas limit of a callback or trigger action.
 pub const CALLBACK_GAS_MAX: u32 = 2_000_000;
-/// The minimum period of an `Every` trigger in seconds.
-pub const TRIGGER_INTERVAL_SECONDS_MIN: u64 = 1;
+/// The maximum of a trigger's times and durations in seconds. It rejects a current time that is given in milliseconds.
+pub const TRIGGER_SECONDS_MAX: u64 = (1 << 37) - 1;
 /// The maximum size of a request's input in bytes.
 pub const REQUEST_INPUT_BYTES_MAX: usize = 8 << 10;
 /// The maximum size of a request's result in bytes.

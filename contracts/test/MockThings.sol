@@ -3,23 +3,18 @@ pragma solidity ^0.8.24;
 
 import {IPrecompile} from "../IPrecompile.sol";
 import {IThings} from "../IThings.sol";
+import {MockTriggers} from "./MockTriggers.sol";
 
 /// @title A mock of the Things precompile in which the test responds on behalf of things
-/// @notice PervadeTest installs it at the precompile's address. It stores requests and triggers without validating them
-/// or charging for them. `respond`, `fail` and `fire` call the contract back as the chain would. Functions that it does
-/// not implement revert with NotMocked.
-contract MockThings {
+/// @notice PervadeTest installs it at the precompile's address. It stores requests without validating them or charging for
+/// them. `respond` and `fail` call the contract back as the chain would. MockTriggers adds the triggers. Functions that it
+/// does not implement revert with NotMocked.
+contract MockThings is MockTriggers {
     uint256 public requestCount;
-    uint256 public triggerCount;
 
     struct RequestRecord { address requester; uint64 created; IThings.Status status; uint16 code; bytes result; }
     mapping(uint256 => RequestRecord) private _records;
     mapping(uint256 => IThings.Request) private _requests;
-    mapping(uint256 => address) private _owners;
-    mapping(uint256 => IThings.Trigger) private _triggers;
-    mapping(uint256 => uint32) private _firings;
-    mapping(uint256 => IThings.TrustLevel) private _minTrustLevels;
-    mapping(address => uint256) private _funds;
 
     /// @notice The precompile has this function, but the mock does not implement it.
     error NotMocked(bytes4 selector);
@@ -59,45 +54,13 @@ contract MockThings {
         return _records[requestId].result;
     }
 
-    function createTrigger(IThings.Trigger calldata trigger) external payable returns (uint256 triggerId) {
-        return _createTrigger(trigger);
-    }
-
-    function createTriggerWithTrustLevel(IThings.Trigger calldata trigger, IThings.TrustLevel minimum) external payable returns (uint256 triggerId) {
-        triggerId = _createTrigger(trigger);
-        _minTrustLevels[triggerId] = minimum;
-    }
-
-    function _createTrigger(IThings.Trigger calldata trigger) private returns (uint256 triggerId) {
-        triggerId = ++triggerCount;
-        _triggers[triggerId] = trigger;
-        _owners[triggerId] = msg.sender;
-        _funds[msg.sender] += msg.value;
-        emit IThings.TriggerCreated(triggerId, trigger.thing, msg.sender);
-    }
-
-    function triggerTrustLevelOf(uint256 triggerId) external view returns (IThings.TrustLevel) {
-        return _minTrustLevels[triggerId];
-    }
-
-    function deleteTrigger(uint256 triggerId) external {
-        if (_owners[triggerId] != msg.sender) revert IPrecompile.NotAuthorized(msg.sender);
-        delete _owners[triggerId];
-        emit IThings.TriggerDeleted(triggerId);
-    }
-
-    function triggerOf(uint256 triggerId) external view returns (address, IThings.Trigger memory, uint32, bool) {
-        if (_owners[triggerId] == address(0)) revert IThings.UnknownTrigger(triggerId);
-        return (_owners[triggerId], _triggers[triggerId], _firings[triggerId], false);
-    }
-
     function fund(address account) external payable {
         _funds[account] += msg.value;
         emit IThings.Funded(account, msg.value);
     }
 
     function balanceOf(address account) external view returns (uint256 free, uint256 reserved) {
-        return (_funds[account], 0);
+        return (_funds[account], _deposits[account]);
     }
 
     function withdraw(address to, uint256 value) external {
@@ -126,18 +89,6 @@ contract MockThings {
         succeeded = stored.onFailure == 0
             || _call(requestId, stored.callbackGas, abi.encodeWithSelector(stored.onFailure, requestId, code));
         _settle(requestId, IThings.Status.Failed, code, "");
-    }
-
-    /// @notice Fires a trigger with the given value.
-    function fire(uint256 triggerId, int256 number, int8 exponent, uint64 timeMs) external returns (bool succeeded) {
-        IThings.Trigger storage trigger = _triggers[triggerId];
-        address owner = _owners[triggerId];
-        if (owner == address(0)) revert IThings.UnknownTrigger(triggerId);
-        bytes memory data = abi.encodeWithSelector(
-            trigger.action, triggerId, trigger.thing, trigger.otherThing, number, exponent, timeMs
-        );
-        (succeeded,) = owner.call{gas: trigger.actionGas}(data);
-        emit IThings.Triggered(triggerId, ++_firings[triggerId], succeeded);
     }
 
     function _open(uint256 requestId) private view returns (IThings.Request storage) {

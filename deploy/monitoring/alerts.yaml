@@ -76,6 +76,14 @@ groups:
           summary: "The clocks of {{ $labels.instance }} and of another validator differ by {{ $value | humanizeDuration }}"
           description: "Check that NTP is running on both hosts. If several nodes report skew, the faulty host is the validator named in their logs."
           runbook: docs/how-to/troubleshoot.md#clock-skew
+      - alert: PervadeChainTimeAhead
+        expr: pervade_chain_time_ahead_seconds > 5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Chain time is {{ $value | humanizeDuration }} ahead of the clock of {{ $labels.instance }}"
+          description: "If only this node reports it, its clock is behind. Otherwise block time stands still until the real time catches up: timers, deadlines and silence triggers are delayed, and readings are dated in the future."
+          runbook: docs/how-to/troubleshoot.md#chain-time-is-ahead
       - alert: PervadeDiskSlow
         # Each block waits for a disk sync. State is written in batches of up to eight blocks, so a larger backlog is growing.
         expr: |

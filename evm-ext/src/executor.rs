@@ -117,7 +117,7 @@ pub struct BlockExecutor<'a, R: StateReader, I = ()> {
     system_gas: u64,
     /// Whether user transactions may use all of the block's gas even if scheduled calls are waiting.
     is_open: bool,
-    /// The gas that is reserved for scheduled calls.
+    /// The gas that user transactions may not use: the share of scheduled calls, and the gas of evaluating triggers.
     reserved_gas: u64,
 }
 
@@ -270,8 +270,8 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         precompile: Address,
         body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
     ) -> Result<T, StateError> {
-        let base_fee = self.evm.ctx.block.basefee;
-        let block = StepBlock { number: self.forks.number, timestamp: self.forks.timestamp, base_fee };
+        let (base_fee, beneficiary) = (self.evm.ctx.block.basefee, self.evm.ctx.block.beneficiary);
+        let block = StepBlock { number: self.forks.number, timestamp: self.forks.timestamp, base_fee, beneficiary };
         let spec = self.spec;
         protocol_step(spec, self.state_mut(), precompile, block, body)
     }
@@ -322,6 +322,9 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
     ) {
         self.state_mut().commit(state);
         self.gas_used = self.gas_used.saturating_add(gas_used);
+        if self.is_active(THINGS_ADDRESS) {
+            self.reserved_gas = self.reserved_gas.saturating_add(things::evaluation_gas(&logs));
+        }
         let blob_gas = transaction.blob_gas_used().unwrap_or_default();
         self.blob_gas_used = self.blob_gas_used.saturating_add(blob_gas);
         self.receipts.push(Receipt {
@@ -349,17 +352,12 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         &mut self.evm
     }
 
-    /// Returns the gas used so far.
-    pub(crate) fn gas_used(&self) -> u64 {
-        self.gas_used
-    }
-
     /// Returns the receipts so far.
     pub fn receipts(&self) -> &[Receipt] {
         &self.receipts
     }
 
-    /// Returns the gas available to further transactions, excluding the gas reserved for scheduled calls.
+    /// Returns the gas available to further transactions, excluding the reserved gas.
     pub fn gas_left(&self) -> u64 {
         self.evm.ctx.block.gas_limit.saturating_sub(self.gas_used).saturating_sub(self.reserved_gas)
     }

@@ -80,10 +80,10 @@ pub use header::{is_merged_after, validate_block};
 pub use propose::{Proposal, ProposalAttributes, ProposalTransaction, TransactionSource, propose_block};
 // Types that the queries return.
 pub use pervade_precompiles::{
-    database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage},
+    database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery},
     semantics::StoredMapping,
 };
-pub use queries::{SeriesQuery, binding, database_entries, database_page, governance, mapping, things};
+pub use queries::{binding, database_entries, database_page, governance, mapping, things};
 pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
     BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, IndexedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,

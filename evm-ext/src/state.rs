@@ -36,6 +36,7 @@ impl From<StateError> for StorageError {
 }
 
 /// A cache of the accounts, slots and code that a block has read and written so far.
+#[derive(Clone)]
 pub struct BlockState<R> {
     reader: R,
     accounts: AddressMap<CachedAccount>,
@@ -51,6 +52,7 @@ pub struct BlockState<R> {
     has_overrides: bool,
 }
 
+#[derive(Clone)]
 struct CachedAccount {
     /// The account in the parent state.
     parent: Option<StoredAccount>,

@@ -101,7 +101,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
             return Ok(Ok(WorkOutput { output: Bytes::new(), gas_used: start_gas, refund: 0 }));
         };
         let limit = callback.gas;
-        let result = self.call(evm, callback)?;
+        let result = self.call(evm, &callback)?;
         let succeeded = result.result.is_ok();
         let used = if result.result.is_ok_or_revert() { limit.saturating_sub(result.gas.remaining()) } else { limit };
         let refund = if succeeded { result.gas.refunded() } else { 0 };
@@ -110,7 +110,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
             if !succeeded {
                 things::emit_failure(frame, item, &result.output)?;
             }
-            things::finish_call(frame, item, succeeded, gas)
+            things::finish_call(frame, &callback, succeeded, gas)
         });
         Ok(ended.map(|((), end_gas)| WorkOutput {
             output: result.output,
@@ -120,7 +120,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
     }
 
     /// Calls a contract with the Things precompile as the caller.
-    fn call(&mut self, evm: &mut PervadeEvm<R, I>, callback: things::Callback) -> Result<InterpreterResult, Error> {
+    fn call(&mut self, evm: &mut PervadeEvm<R, I>, callback: &things::Callback) -> Result<InterpreterResult, Error> {
         let context: &mut PervadeContext<R> = evm.ctx_mut();
         let journal = context.journal_mut();
         let load = |journal: &mut revm::Journal<_>, address| -> Result<_, Error> {
@@ -134,7 +134,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
         let mut memory = SharedMemory::new_with_buffer(context.local().shared_memory_buffer().clone());
         memory.set_memory_limit(context.cfg().memory_limit());
         let inputs = CallInputs {
-            input: CallInput::Bytes(callback.input),
+            input: CallInput::Bytes(callback.input.clone()),
             return_memory_offset: 0..0,
             gas_limit: callback.gas,
             reservoir: 0,

@@ -71,6 +71,7 @@ export interface Observation {
   exponent: number;
   data: Hex;
   timeMs: Hex;
+  timeSource: "payload" | "message" | "fallback";
 }
 
 /** An observation with its provenance. */

@@ -134,10 +134,10 @@ export const isObserved = ({ log }: ObservationEntry): boolean => log?.address.t
 /** Verifies that the observation reported by the node matches the `Observed` log. */
 function verifyDecodedValue({ source, observation }: ObservationEntry, log: Pick<Log, "address" | "topics" | "data">): void {
   const args = decodeLog(log)?.args;
-  const { subject, property, unit, exponent, data, number, timeMs } = observation;
-  const reported = [source, subject, property, unit, exponent, data, signed(number), BigInt(timeMs)].join();
+  const { subject, property, unit, exponent, data, number, timeMs, timeSource } = observation;
+  const reported = [source, subject, property, unit, exponent, data, signed(number), BigInt(timeMs), timeSource].join();
   const { observation: logged } = args ?? {};
-  const verified = logged && [args?.source, logged.subject, logged.property, logged.unit, logged.exponent, logged.data, logged.number, logged.timeMs].join();
+  const verified = logged && [args?.source, logged.subject, logged.property, logged.unit, logged.exponent, logged.data, logged.number, logged.timeMs, fromEvent(logged).timeSource].join();
   // Also compare the formatted values, which depend on the `kind` and `value` fields that the node reported.
   if (reported !== verified || observed(observation) !== observed(fromEvent(logged))) fail("the value does not match the log");
 }

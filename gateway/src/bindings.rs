@@ -1,9 +1,9 @@
 //! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
 use crate::{
-    Input, Operation, Thing, amqp, coap,
+    DescriptionOrigin, Input, Operation, Thing, amqp, coap,
     config::GatewayConfig,
     error::{Failure, FailureCode, GatewayError},
-    exchange::{BindingContext, Exchange, Response},
+    exchange::{BindingContext, BindingResponse, Exchange},
     http,
     ipfs::{self, IpfsContent},
     mqtt,
@@ -11,6 +11,7 @@ use crate::{
     subscription::{Subscription, SubscriptionSink},
     target::{Scheme, Target},
     telegram::Decryptor,
+    tenant::{Principal, Scope, Tenants},
     tls::Tls,
 };
 use alloy_primitives::{hex, keccak256};
@@ -19,18 +20,42 @@ use std::{net::SocketAddr, sync::Arc};
 /// The gateway's protocol bindings, restricted by the operator's policy.
 #[derive(Clone)]
 pub struct Bindings {
-    context: Arc<BindingContext>,
+    config: Arc<GatewayConfig>,
+    resolver: Arc<dyn Resolve>,
+    tls: Arc<Tls>,
+    tenants: Arc<Tenants>,
 }
 
 impl Bindings {
     /// Creates the bindings for `config`, using `resolver` for DNS lookups.
     ///
     /// # Errors
-    /// Returns [`GatewayError::Field`] if a configured certificate is invalid.
+    /// Returns [`GatewayError::Field`] if a configured certificate or a `[[tenant]]` section is invalid.
     pub fn new(config: GatewayConfig, resolver: impl Resolve + 'static) -> Result<Self, GatewayError> {
-        let policy = Policy::new(config, Box::new(resolver));
-        let tls = Tls::new(policy.config())?;
-        Ok(Self { context: Arc::new(BindingContext { policy, tls }) })
+        let (tls, tenants) = (Arc::new(Tls::new(&config)?), Arc::new(Tenants::new(&config)?));
+        Ok(Self { config: Arc::new(config), resolver: Arc::new(resolver), tls, tenants })
+    }
+
+    /// Returns the tenants that the configuration names.
+    pub fn tenants(&self) -> &Arc<Tenants> {
+        &self.tenants
+    }
+
+    /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
+    fn context(&self, origin: Option<DescriptionOrigin>, operation: Operation) -> BindingContext {
+        let policy = Policy::new(self.config.clone(), self.resolver.clone(), Scope::new(origin, operation));
+        BindingContext { policy, tls: self.tls.clone() }
+    }
+
+    /// Checks that the thing has a form for an operation that the allow list and the credentials cover. DNS records
+    /// can change, so the resolved address is only checked when a connection is made.
+    ///
+    /// # Errors
+    /// Returns the most informative [`Failure`] if no form is usable.
+    pub(crate) async fn check(&self, thing: &Thing, operation: Operation, affordance: &str) -> Result<(), Failure> {
+        let (context, input) = (self.context(thing.origin, operation), Input::default());
+        let check = |policy: Policy, target| std::future::ready(policy.check_allow_list(&target));
+        context.choose_by(thing, operation, affordance, &input, [0; 32], check).await.map(drop)
     }
 
     /// Selects the form for an operation without connecting. Returns the URL that the allow list is matched against and
@@ -45,7 +70,8 @@ impl Bindings {
         affordance: &str,
         input: &Input,
     ) -> Result<(String, SocketAddr), Failure> {
-        let (admitted, _) = self.context.choose(thing, operation, affordance, input, [0; 32]).await?;
+        let context = self.context(thing.origin, operation);
+        let (admitted, _) = context.choose(thing, operation, affordance, input, [0; 32]).await?;
         Ok((admitted.target().to_string(), admitted.address()))
     }
 
@@ -63,11 +89,12 @@ impl Bindings {
         affordance: &str,
         input: &Input,
         key: [u8; 32],
-    ) -> Result<Response, Failure> {
-        let context = &*self.context;
+    ) -> Result<BindingResponse, Failure> {
+        let context = &self.context(thing.origin, operation);
         let decryptor = Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input)?;
         let attempt = async {
             let (admitted, exchange) = context.choose(thing, operation, affordance, input, key).await?;
+            let context = &context.for_form(admitted.target(), &exchange.form);
             match admitted.target().scheme {
                 Scheme::Http | Scheme::Https => http::perform(context, &admitted, &exchange).await,
                 Scheme::Coap => coap::perform(&admitted, &exchange).await,
@@ -79,7 +106,7 @@ impl Bindings {
         let attempt = Box::pin(tokio::time::timeout(context.policy.config().attempt_timeout, attempt));
         let response = attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))?;
         let Some(decryptor) = decryptor else { return Ok(response) };
-        Ok(Response { body: decryptor.decrypt(&response.body)?, content_type: None, ..response })
+        Ok(BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response })
     }
 
     /// Fetches a byte range of a file from the configured IPFS gateways, together with the blocks that prove it.
@@ -90,10 +117,16 @@ impl Bindings {
     /// # Errors
     /// Returns [`FailureCode::Malformed`] if the data does not match the CID, and [`FailureCode::TooLarge`] if the
     /// proof exceeds [`crate::limits::CONTENT_BYTES_MAX`].
-    pub async fn content(&self, id: &[u8], offset: u64, length: u64) -> Result<IpfsContent, Failure> {
+    pub async fn content(
+        &self,
+        principal: Principal,
+        id: &[u8],
+        offset: u64,
+        length: u64,
+    ) -> Result<IpfsContent, Failure> {
         let range = ipfs::ContentRequest::parse(id, offset, length)?;
-        let limit = self.context.policy.config().attempt_timeout;
-        let attempt = Box::pin(tokio::time::timeout(limit, ipfs::fetch(&self.context, &range)));
+        let context = self.context(Some(DescriptionOrigin::Owner(principal)), Operation::ReadProperty);
+        let attempt = Box::pin(tokio::time::timeout(self.config.attempt_timeout, ipfs::fetch(&context, &range)));
         attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
     }
 
@@ -136,17 +169,10 @@ impl Bindings {
         if !operation.is_subscription() {
             return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
         }
-        // Only check the allow list here. DNS records can change, so each connection checks the resolved address.
-        let check_allow_list = async |target| self.context.policy.check_allow_list(&target);
-        self.context.choose_by(thing, operation, affordance, &Input::default(), [0; 32], check_allow_list).await?;
-        let decryptor = Decryptor::for_affordance(
-            &self.context.policy.config().keys,
-            thing,
-            operation,
-            affordance,
-            &Input::default(),
-        )?;
-        let (context, thing, affordance) = (self.context.clone(), thing.clone(), affordance.to_owned());
+        self.check(thing, operation, affordance).await?;
+        let decryptor = Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default())?;
+        let context = Arc::new(self.context(thing.origin, operation));
+        let (thing, affordance) = (thing.clone(), affordance.to_owned());
         let session = session_name(gateway, &thing, operation, &affordance);
         Ok(Subscription::start(move |mut sink| {
             let (context, thing, affordance, session) =
@@ -177,15 +203,16 @@ impl BindingContext {
             Ok(chosen) => chosen,
             Err(failure) => return failure,
         };
+        let context = &self.for_form(admitted.target(), &exchange.form);
         let ended = match admitted.target().scheme {
             Scheme::Mqtt | Scheme::Mqtts => {
-                Box::pin(mqtt::run_subscription(self, &admitted, &exchange, session, sink)).await
+                Box::pin(mqtt::run_subscription(context, &admitted, &exchange, session, sink)).await
             }
             Scheme::Amqp | Scheme::Amqps => {
-                Box::pin(amqp::run_subscription(self, &admitted, &exchange, session, sink)).await
+                Box::pin(amqp::run_subscription(context, &admitted, &exchange, session, sink)).await
             }
             Scheme::Coap => Box::pin(coap::run_subscription(&admitted, &exchange, sink)).await,
-            Scheme::Http | Scheme::Https => Box::pin(http::run_subscription(self, &admitted, &exchange, sink)).await,
+            Scheme::Http | Scheme::Https => Box::pin(http::run_subscription(context, &admitted, &exchange, sink)).await,
         };
         match ended {
             // An oversized message must not end the subscription.
@@ -205,7 +232,8 @@ impl BindingContext {
         input: &Input,
         key: [u8; 32],
     ) -> Result<(Admitted, Exchange), Failure> {
-        self.choose_by(thing, operation, affordance, input, key, |target| self.policy.admit(target)).await
+        let admit = |policy: Policy, target| async move { policy.admit(target).await };
+        self.choose_by(thing, operation, affordance, input, key, admit).await
     }
 
     /// Selects a form like [`Self::choose`], but checks each target with `admit`.
@@ -216,7 +244,7 @@ impl BindingContext {
         affordance: &str,
         input: &Input,
         key: [u8; 32],
-        admit: impl Fn(Target) -> F,
+        admit: impl Fn(Policy, Target) -> F,
     ) -> Result<(T, Exchange), Failure>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -235,8 +263,9 @@ impl BindingContext {
                 if matches!(target.scheme, Scheme::Http | Scheme::Https) {
                     http::method(&exchange)?;
                 }
-                let admitted = admit(target.clone()).await?;
-                self.policy.check_credentials(&target, &exchange.form.security)?;
+                let policy = self.policy.for_form(&target, &exchange.form);
+                let admitted = admit(policy.clone(), target.clone()).await?;
+                policy.check_credentials(&target, &exchange.form.security)?;
                 Ok::<_, Failure>((admitted, exchange))
             };
             match chosen.await {

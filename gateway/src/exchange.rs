@@ -1,19 +1,21 @@
 //! The request, response and context types that all bindings share.
 use crate::{
     policy::Policy,
+    target::Target,
     thing::{Form, Operation},
     tls::Tls,
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
 use serde_json::{Map, Value};
+use std::sync::Arc;
 
 /// The name of the JSON member that carries the idempotency key.
 const KEY_MEMBER: &str = "idempotencyKey";
 
 /// A device's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Response {
+pub struct BindingResponse {
     /// The media type, if the protocol provides one.
     pub content_type: Option<String>,
     /// The payload, at most [`crate::limits::RESPONSE_BYTES_MAX`] bytes.
@@ -70,7 +72,14 @@ impl Exchange {
 /// The policy and TLS settings that every binding needs to connect to a device.
 pub(crate) struct BindingContext {
     pub(crate) policy: Policy,
-    pub(crate) tls: Tls,
+    pub(crate) tls: Arc<Tls>,
+}
+
+impl BindingContext {
+    /// Returns the context in which a selected form is used. See [`Policy::for_form`].
+    pub(crate) fn for_form(&self, target: &Target, form: &Form) -> Self {
+        Self { policy: self.policy.for_form(target, form), tls: self.tls.clone() }
+    }
 }
 
 #[cfg(test)]

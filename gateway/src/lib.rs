@@ -14,6 +14,7 @@
 //! # Invariants
 //! - Sockets are only opened to targets on the operator's allow list. A non-public address also needs an alias. Each
 //!   host name is resolved once per connection and the address is pinned. Redirects are not followed.
+//! - Every allow rule, credential and key file serves only the tenants and operations that it lists.
 //! - Credentials come only from the operator's files, are sent only to their configured host and port, and are never
 //!   logged.
 //! - An attempt ends within [`limits::ATTEMPT_TIMEOUT`]. Its response is limited to [`limits::RESPONSE_BYTES_MAX`],
@@ -47,6 +48,7 @@ mod subscription;
 mod target;
 mod telegram;
 mod template;
+mod tenant;
 mod thing;
 mod tls;
 mod transport;
@@ -54,11 +56,13 @@ mod transport;
 pub use bindings::Bindings;
 pub use config::GatewayConfig;
 pub use error::{Failure, FailureCode, GatewayError};
-pub use exchange::Response;
+pub use exchange::BindingResponse;
 pub use filter::Variables;
 pub use ipfs::IpfsContent;
+pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};
-pub use subscription::{AckHandle, Delivery, InboundMessage, Subscription};
+pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};
 pub use target::Scheme;
 pub use telegram::CIPHER_TERM;
+pub use tenant::{Principal, Tenant, Tenants};
 pub use thing::{DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};

@@ -1,4 +1,5 @@
-//! The egress policy. A target must be on the allow list and must have a public address or an alias.
+//! The egress policy. A target must be on the allow list for the tenant and the operation, and
+//! must have a public address or an alias.
 //!
 //! ```text
 //! form URL ──► target ──► on allow list? ──► alias? ── yes ──► aliased address ──────────────────► admitted
@@ -7,16 +8,18 @@
 //!
 //! Bindings can only open sockets to an [`Admitted`] target. They never resolve host names or follow redirects.
 use crate::{
-    config::{Credential, GatewayConfig, HostPattern},
+    config::{Credential, CredentialEntry, GatewayConfig, HostPattern},
     error::Failure,
     limits,
-    target::{Scheme, Target, TargetHost, path_matches},
-    thing::Security,
+    target::{Scheme, Target, TargetHost, path_matches, percent_decoded},
+    tenant::Scope,
+    thing::{Form, Security},
 };
 use std::{
     future::Future,
     net::{IpAddr, SocketAddr},
     pin::Pin,
+    sync::Arc,
 };
 
 /// The user name sent with a bearer token. Brokers that support tokens read them from the password and ignore the user
@@ -60,15 +63,22 @@ impl Admitted {
     }
 }
 
-/// The operator's rules for outgoing connections and credentials.
+/// The operator's rules for outgoing connections and credentials, as they apply to one tenant and operation.
+#[derive(Clone)]
 pub(crate) struct Policy {
-    config: GatewayConfig,
-    resolver: Box<dyn Resolve>,
+    config: Arc<GatewayConfig>,
+    resolver: Arc<dyn Resolve>,
+    scope: Scope,
 }
 
 impl Policy {
-    pub(crate) fn new(config: GatewayConfig, resolver: Box<dyn Resolve>) -> Self {
-        Self { config, resolver }
+    pub(crate) fn new(config: Arc<GatewayConfig>, resolver: Arc<dyn Resolve>, scope: Scope) -> Self {
+        Self { config, resolver, scope }
+    }
+
+    /// Returns the policy for a form, which is stricter if the form overrides the request method.
+    pub(crate) fn for_form(&self, target: &Target, form: &Form) -> Self {
+        Self { scope: self.scope.with_method(form.method(target.scheme)), ..self.clone() }
     }
 
     /// Checks a target against the policy and pins its address.
@@ -95,7 +105,12 @@ impl Policy {
     /// # Errors
     /// Returns a `NotAllowed` failure if no rule matches.
     pub(crate) fn check_allow_list(&self, target: &Target) -> Result<(), Failure> {
-        let is_listed = self.config.allow.iter().any(|rule| {
+        if matches!(target.scheme, Scheme::Http | Scheme::Https | Scheme::Coap) && may_traverse(&target.path) {
+            return Err(Failure::not_allowed(format!(
+                "{target}: a server may read this path as leaving its directory"
+            )));
+        }
+        let is_listed = self.config.allow.iter().filter(|rule| rule.audience.serves(self.scope)).any(|rule| {
             let host = match (&rule.host, &target.host) {
                 (HostPattern::Exactly(host), other) => host == other,
                 (HostPattern::Below(parent), TargetHost::Name(name)) => name
@@ -105,7 +120,11 @@ impl Policy {
             };
             host && rule.scheme == target.scheme && rule.port == target.port && path_matches(&rule.path, &target.path)
         });
-        if is_listed { Ok(()) } else { Err(Failure::not_allowed(format!("{target} is not on the allow list"))) }
+        if is_listed {
+            Ok(())
+        } else {
+            Err(self.scope.denied(format!("{target} is not on the allow list"), "[[allow]]"))
+        }
     }
 
     /// Checks that the credentials for a form's security schemes are configured.
@@ -133,14 +152,14 @@ impl Policy {
                 Security::Bearer => {
                     ("bearer", self.credential(target, |candidate| matches!(candidate, Credential::Bearer { .. })))
                 }
-                Security::ApiKey { .. } => {
+                Security::ApiKey => {
                     ("apikey", self.credential(target, |candidate| matches!(candidate, Credential::ApiKey { .. })))
                 }
                 Security::Other(scheme) => {
                     return Err(Failure::unsupported(format!("unsupported security scheme {scheme}")));
                 }
             };
-            found.map(drop).ok_or_else(|| no_credential(target, kind))
+            found.map(drop).ok_or_else(|| self.no_credential(target, kind))
         })
     }
 
@@ -157,13 +176,13 @@ impl Policy {
                 Security::Basic => {
                     match self.credential(target, |candidate| matches!(candidate, Credential::Basic { .. })) {
                         Some(Credential::Basic { user, password }) => login = Some((user.clone(), password.0.clone())),
-                        _ => return Err(no_credential(target, "basic")),
+                        _ => return Err(self.no_credential(target, "basic")),
                     }
                 }
                 Security::Bearer => {
                     match self.credential(target, |candidate| matches!(candidate, Credential::Bearer { .. })) {
                         Some(Credential::Bearer { token }) => login = Some((TOKEN_USER.to_owned(), token.0.clone())),
-                        _ => return Err(no_credential(target, "bearer")),
+                        _ => return Err(self.no_credential(target, "bearer")),
                     }
                 }
                 other => {
@@ -177,13 +196,20 @@ impl Policy {
         Ok(login)
     }
 
-    /// Returns the first credential for the target's host and port that satisfies `predicate`. The port must match
-    /// because another port may belong to a different service.
+    /// Returns the tenant's first credential for the operation and the target's host and port that satisfies
+    /// `predicate`. The port must match because another port may belong to a different service.
     pub(crate) fn credential(&self, target: &Target, predicate: impl Fn(&Credential) -> bool) -> Option<&Credential> {
-        let is_for = |(host, port): &(TargetHost, u16)| *host == target.host && *port == target.port;
-        let mut matching =
-            self.config.credentials.iter().filter(|(endpoint, credential)| is_for(endpoint) && predicate(credential));
-        matching.next().map(|(_, credential)| credential)
+        let is_usable = |entry: &&CredentialEntry| {
+            entry.host == target.host && entry.port == target.port && entry.audience.serves(self.scope)
+        };
+        let usable = self.config.credentials.iter().filter(is_usable);
+        usable.map(|entry| &entry.credential).find(|credential| predicate(credential))
+    }
+
+    /// Returns the failure for a form that requires a credential that the tenant does not have.
+    pub(crate) fn no_credential(&self, target: &Target, kind: &str) -> Failure {
+        let problem = format!("{}, port {}: no {kind} credential is configured", target.host, target.port);
+        self.scope.denied(problem, "[[credential]]")
     }
 
     /// Returns whether a client certificate is configured for a target.
@@ -196,9 +222,15 @@ impl Policy {
     }
 }
 
-/// Returns the failure for a form that requires a credential that is not configured.
-pub(crate) fn no_credential(target: &Target, kind: &str) -> Failure {
-    Failure::not_allowed(format!("{}, port {}: no {kind} credential is configured", target.host, target.port))
+/// Returns whether a path has a segment that some servers read as `..` or as a separator, although URL parsers do not.
+/// Such servers strip parameters (`..;x`) or whitespace, or decode the path twice (`%252e`).
+fn may_traverse(path: &str) -> bool {
+    path.split('/').any(|segment| {
+        let once = percent_decoded(segment);
+        let twice = percent_decoded(&String::from_utf8_lossy(&once));
+        let name = twice.split(|byte| *byte == b';').next().unwrap_or_default();
+        name.trim_ascii() == b".." || twice.iter().any(|byte| matches!(byte, b'/' | b'\\'))
+    })
 }
 
 /// Returns the first address if all of them are public. A single non-public address suggests a DNS rebinding attack.

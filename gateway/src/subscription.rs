@@ -21,9 +21,12 @@ use rand::Rng;
 use std::{
     pin::Pin,
     task::{Context, Poll},
-    time::Duration,
+    time::{Duration, Instant},
 };
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::{
+    sync::{OwnedSemaphorePermit, mpsc},
+    task::JoinHandle,
+};
 
 /// A stream of messages from a property or event. It ends only after a permanent failure.
 ///
@@ -46,12 +49,23 @@ pub struct InboundMessage {
     pub delivery: Delivery,
     /// The placeholder values that identify the device within a fleet.
     pub variables: Variables,
-    /// Whether this is a death certificate, which has no payload and marks the thing as offline.
-    pub is_death: bool,
+    /// The change of presence, if the message reports one instead of data. Such a message has no payload.
+    pub presence: Option<Presence>,
+    /// The instant at which the gateway received the message.
+    pub received_at: Instant,
     /// A warning that explains why other messages may have been lost around this one.
     pub loss: Option<&'static str>,
     /// The handle that acknowledges the message to the broker or device.
     pub ack_handle: AckHandle,
+}
+
+/// The state of a device's connection to its broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    /// The device has connected.
+    Online,
+    /// The connection has ended, as reported by a last will or a Sparkplug death certificate.
+    Offline,
 }
 
 /// The way in which a message was delivered.
@@ -78,6 +92,8 @@ pub struct AckHandle {
     number: u64,
     bytes: usize,
     settlements: Option<mpsc::Sender<Settlement>>,
+    /// The message's slot in its tenant's share, which is freed when the message is settled.
+    pub(crate) slot: Option<OwnedSemaphorePermit>,
 }
 
 impl AckHandle {
@@ -87,6 +103,7 @@ impl AckHandle {
     }
 
     fn settle(&mut self, accepted: bool) {
+        drop(self.slot.take());
         if let Some(settlements) = self.settlements.take() {
             // The channel has capacity for every outstanding handle, so this fails only if the connection is gone.
             let _ = settlements.try_send(Settlement { number: self.number, bytes: self.bytes, accepted });
@@ -154,7 +171,9 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match (self.messages.poll_recv(context), &self.decryptor) {
-            (Poll::Ready(Some(Ok(message))), Some(decryptor)) => Poll::Ready(Some(decrypt(decryptor, message))),
+            (Poll::Ready(Some(Ok(message))), Some(decryptor)) if message.presence.is_none() => {
+                Poll::Ready(Some(decrypt(decryptor, message)))
+            }
             (other, _) => other,
         }
     }
@@ -253,7 +272,8 @@ impl AckWindow {
 
     /// Adds a message to the window. Messages are numbered from 0, and each settlement carries its message's number.
     pub(crate) fn put(&mut self, body: Bytes, content_type: Option<String>) -> InboundMessage {
-        let ack_handle = AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()) };
+        let ack_handle =
+            AckHandle { number: self.next, bytes: body.len(), settlements: Some(self.sender.clone()), slot: None };
         self.next = self.next.saturating_add(1);
         self.outstanding = self.outstanding.saturating_add(1);
         self.bytes = self.bytes.saturating_add(body.len());
@@ -262,7 +282,8 @@ impl AckWindow {
             content_type,
             delivery: Delivery::First,
             variables: Variables::new(),
-            is_death: false,
+            presence: None,
+            received_at: Instant::now(),
             loss: None,
             ack_handle,
         }

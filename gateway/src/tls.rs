@@ -33,8 +33,8 @@ impl Tls {
             let found = certificates(authority).filter(|found| !found.is_empty());
             operator_roots.extend(found.ok_or_else(|| invalid("ca", "expected PEM certificates"))?);
         }
-        for (_, credential) in &config.credentials {
-            if let Credential::Certificate { pem } = credential {
+        for entry in &config.credentials {
+            if let Credential::Certificate { pem } = &entry.credential {
                 identity(pem.0.as_bytes())
                     .ok_or_else(|| invalid("credential", "expected a PEM certificate and key"))?;
             }

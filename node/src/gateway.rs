@@ -3,7 +3,7 @@
 use crate::{NodeError, config::GatewaySettings, responses::ResponsePool, shutdown::Shutdown};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_gateway::{
-    Bindings, GatewayConfig, GatewayError, SystemResolver,
+    Bindings, GatewayConfig, GatewayError, SystemResolver, Tenant,
     service::{Gateway, NodeRpc, StatusBoard, decode_response},
 };
 use pervade_rpc::{GatewayView, LocalCalls};
@@ -41,25 +41,51 @@ impl GatewayRole {
             setting: "gateway.key",
             reason: "is required: the gateway signs its reports with this key".into(),
         };
+        let bindings = embedded_bindings(settings, dev.is_some())?;
         let key = match &settings.key {
             Some(key) => crate::keys::read_keystore(key, &crate::keys::read_password(settings.password.as_deref())?)?,
             None => dev.ok_or_else(missing)?,
         };
-        Ok(Some(Self { bindings: bindings(settings.config.as_deref(), &settings.allow.0)?, key }))
+        Ok(Some(Self { bindings, key }))
     }
 }
 
-/// Creates the protocol bindings from a configuration file and additional allowed URLs.
+/// Creates the protocol bindings from a configuration file and additional URLs that `tenants` may use.
 ///
 /// # Errors
-/// Returns an error if the file or a URL is invalid.
-pub fn bindings(file: Option<&Path>, allow: &[String]) -> Result<Bindings, NodeError> {
-    let invalid = |error| NodeError::Gateway(Box::new(error));
-    let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
-    for url in allow {
-        config.allow_url(url).map_err(invalid)?;
+/// Returns an error if the file or a URL is invalid, or if there are URLs but no tenants.
+pub fn bindings(file: Option<&Path>, allow: &[String], tenants: &[Tenant]) -> Result<Bindings, NodeError> {
+    Bindings::new(config(file, allow, tenants)?, SystemResolver).map_err(invalid)
+}
+
+/// Creates the protocol bindings of the embedded gateway. On a development network, the allowed URLs serve anyone by
+/// default, and there is no default gas budget.
+///
+/// # Errors
+/// Returns the errors of [`bindings`], or an error if a tenant is not an account.
+pub(crate) fn embedded_bindings(settings: &GatewaySettings, is_dev: bool) -> Result<Bindings, NodeError> {
+    let tenants = settings.tenants.0.iter().map(|tenant| tenant.parse());
+    let mut tenants = tenants.collect::<Result<Vec<Tenant>, _>>().map_err(invalid)?;
+    if is_dev && tenants.is_empty() {
+        tenants.push(Tenant::Anyone);
+    }
+    let mut config = config(settings.config.as_deref(), &settings.allow.0, &tenants)?;
+    if is_dev {
+        config.remove_default_budget();
     }
     Bindings::new(config, SystemResolver).map_err(invalid)
+}
+
+fn config(file: Option<&Path>, allow: &[String], tenants: &[Tenant]) -> Result<GatewayConfig, NodeError> {
+    let mut config = file.map(GatewayConfig::read).transpose().map_err(invalid)?.unwrap_or_default();
+    for url in allow {
+        config.allow_url(url, tenants).map_err(invalid)?;
+    }
+    Ok(config)
+}
+
+fn invalid(error: GatewayError) -> NodeError {
+    NodeError::Gateway(Box::new(error))
 }
 
 /// Exposes the embedded gateway's status to the JSON-RPC server.

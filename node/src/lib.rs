@@ -29,6 +29,7 @@
 
 pub mod blobs;
 pub mod bootstrap;
+mod chain_time;
 pub mod cluster;
 pub mod config;
 pub mod datadir;

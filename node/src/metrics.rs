@@ -2,7 +2,7 @@
 //!
 //! Metric names follow the Prometheus conventions: the prefix `pervade_`, a noun, and a suffix such as `seconds`,
 //! `bytes` or `total`.
-use crate::{NodeError, health::Health, shutdown::Shutdown};
+use crate::{NodeError, health::Health, pacing::unix_seconds, shutdown::Shutdown};
 use axum::{
     Router,
     extract::{Request, State},
@@ -73,6 +73,7 @@ pub fn install() {
 fn describe() {
     describe_gauge!("pervade_head_number", "Number of the latest block");
     describe_gauge!("pervade_head_timestamp_seconds", "Unix timestamp of the latest block");
+    describe_gauge!("pervade_chain_time_ahead_seconds", "Lead of the latest block's timestamp over the local clock");
     describe_gauge!("pervade_base_fee_wei", "Base fee of the latest block");
     describe_counter!("pervade_blocks_total", "Blocks committed by this process");
     describe_counter!("pervade_transactions_total", "Transactions in the committed blocks");
@@ -236,6 +237,7 @@ pub fn render(source: &MetricsSource) -> String {
     let pool = source.pool.status();
     gauge!("pervade_head_number").set(head.number() as f64);
     gauge!("pervade_head_timestamp_seconds").set(head.header().timestamp as f64);
+    gauge!("pervade_chain_time_ahead_seconds").set(head.header().timestamp.saturating_sub(unix_seconds()) as f64);
     gauge!("pervade_base_fee_wei").set(head.header().base_fee_per_gas.unwrap_or(0) as f64);
     gauge!("pervade_txpool_pending").set(pool.pending as f64);
     gauge!("pervade_txpool_queued").set(pool.queued as f64);

@@ -10,7 +10,7 @@ use crate::{
     gateway, logging,
 };
 use pervade_gateway::Bindings;
-use pervade_p2p::{Multiaddr, NetworkHandle, PeerId};
+use pervade_p2p::{Multiaddr, NetworkConfig, NetworkHandle, PeerId};
 use pervade_rpc::{AccessLists, CommandFuture, OperatorControl, Reloaded};
 use std::{
     collections::BTreeMap,
@@ -87,11 +87,10 @@ impl Reloader {
         };
         let new = source.read()?;
         // Validate everything before applying anything.
-        let (access, peers) = (new.rpc_config()?, new.network_config(Path::new(""))?.trusted_peers);
+        let (access, peers) = (new.rpc_config()?, new.network_config(Path::new(""))?);
+        peers.check()?;
         let bindings = match &targets.gateway {
-            Some(_) if new.gateway.is_enabled() => {
-                Some(gateway::bindings(new.gateway.config.as_deref(), &new.gateway.allow.0)?)
-            }
+            Some(_) if new.gateway.is_enabled() => Some(gateway::embedded_bindings(&new.gateway, before.dev.enabled)?),
             _ => None,
         };
         logging::apply(&new.log, new.verbosity.verbosity)?;
@@ -100,6 +99,7 @@ impl Reloader {
         apply_reloadable(&mut applied, &new, targets.gateway.is_some());
         let mut reloaded = Reloaded { changed: differences(before, &applied), restart: differences(&applied, &new) };
         targets.access.replace(&access);
+        applied.warn_if_rpc_is_open();
         if new.rpc.keys.is_some() {
             reloaded.changed.push(format!("rpc.keys: {} loaded", access.keys.len()));
         }
@@ -149,24 +149,29 @@ impl OperatorControl for Reloader {
 /// Copies the settings that can change at runtime from `new` to `running`.
 fn apply_reloadable(running: &mut NodeConfig, new: &NodeConfig, has_gateway: bool) {
     running.network.trusted_peers = new.network.trusted_peers.clone();
+    running.network.closed = new.network.closed;
+    running.network.allowed_peers = new.network.allowed_peers.clone();
     running.verbosity = new.verbosity.clone();
     running.log.quiet = new.log.quiet;
     running.http.vhosts = new.http.vhosts.clone();
     running.http.corsdomain = new.http.corsdomain.clone();
     running.ws.origins = new.ws.origins.clone();
     running.rpc.proxies = new.rpc.proxies.clone();
+    running.rpc.auth = new.rpc.auth;
     running.rpc.keys = new.rpc.keys.clone();
     running.rpc.tls_cert = new.rpc.tls_cert.clone();
     running.rpc.tls_key = new.rpc.tls_key.clone();
     // A gateway cannot be enabled or disabled at runtime, because its account key is loaded at startup.
     if has_gateway && new.gateway.is_enabled() {
         running.gateway.allow = new.gateway.allow.clone();
+        running.gateway.tenants = new.gateway.tenants.clone();
         running.gateway.config = new.gateway.config.clone();
     }
 }
 
-/// Connects to added trusted peers and disconnects from removed ones.
-async fn change_peers(network: &NetworkHandle, before: &[Multiaddr], new: &[Multiaddr]) -> Result<(), NodeError> {
+/// Connects to added trusted peers and disconnects from removed ones and from those that are no longer allowed.
+async fn change_peers(network: &NetworkHandle, before: &[Multiaddr], config: &NetworkConfig) -> Result<(), NodeError> {
+    let new = &config.trusted_peers;
     let identity =
         |address: &Multiaddr| address.to_string().rsplit('/').next().and_then(|id| id.parse::<PeerId>().ok());
     let kept: Vec<_> = new.iter().filter_map(identity).collect();
@@ -176,7 +181,8 @@ async fn change_peers(network: &NetworkHandle, before: &[Multiaddr], new: &[Mult
     for address in new.iter().filter(|address| !before.contains(address)) {
         network.add_peer(address.clone()).await?;
     }
-    Ok(())
+    // This comes last, so that an allowed peer that became trusted stays connected.
+    Ok(network.set_admission(config.admission.clone()).await?)
 }
 
 /// Lists the changed settings by flag name, each with its new and old value.

@@ -7,7 +7,7 @@
 //!                └────────────────────┴────────────────────────┘
 //! ```
 use crate::{
-    NodeError, blobs,
+    NodeError, blobs, chain_time,
     cluster::{Cluster, ClusterSettings},
     config::NodeConfig,
     datadir::DataDir,
@@ -117,6 +117,7 @@ pub struct Node {
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
     network: Option<NetworkHandle>,
     observer: Option<ObserverThread>,
+    chain_time: JoinHandle<()>,
     gateway: Option<JoinHandle<()>>,
     temporary: Option<TempDir>,
 }
@@ -215,13 +216,14 @@ impl Node {
         };
         // Start the observer last, so that a failed startup leaves no thread behind.
         let observer = match Observer::is_supported(&spec) {
-            true => Some(ObserverThread::start(spec, storage, observed, shutdown.clone())?),
+            true => Some(ObserverThread::start(spec, storage.clone(), observed, shutdown.clone())?),
             false => None,
         };
         let (gateway, bindings) = gateway.map(|RunningGateway { task, bindings }| (task, bindings)).unzip();
         let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: bindings };
         reloader.attach(config, targets).await;
         tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
+        let chain_time = tokio::spawn(chain_time::monitor(storage, shutdown.clone()));
         health.set_serving();
         let (http, ws) = (rpc.http, rpc.ws);
         Ok(Self {
@@ -238,6 +240,7 @@ impl Node {
             blocks,
             network,
             observer,
+            chain_time,
             gateway,
             temporary,
         })
@@ -289,6 +292,8 @@ impl Node {
                 // The task stops on shutdown. Tokio logs a panic in it, so the result is ignored.
                 let _ = gateway.await;
             }
+            // The monitor holds the storage open until it has stopped.
+            let _ = self.chain_time.await;
             self.rpc.stop().await;
             if let Some(network) = self.network {
                 network.shutdown().await;
@@ -340,6 +345,7 @@ async fn serve(
 ) -> Result<(RpcHandle, Option<SocketAddr>, Option<JoinHandle<()>>), NodeError> {
     let bind_failed = |source| NodeError::Serve { what: "JSON-RPC (--http.port, --ws.port)".into(), source };
     let rpc = pervade_rpc::serve(config.rpc_config()?, context).await.map_err(bind_failed)?;
+    config.warn_if_rpc_is_open();
     let Some(addr) = config.operator.metrics else { return Ok((rpc, None, None)) };
     let (bound, server) = metrics::serve(addr, source, shutdown.clone()).await?;
     Ok((rpc, Some(bound), Some(server)))

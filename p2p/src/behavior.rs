@@ -6,8 +6,8 @@ use crate::{
     request::{self, Protocol, Requests},
     topic::Topics,
 };
-use libp2p::{PeerId, identify, identity::PublicKey, ping, swarm::NetworkBehaviour};
-use std::{collections::BTreeSet, time::Duration};
+use libp2p::{identify, identity::PublicKey, ping, swarm::NetworkBehaviour};
+use std::time::Duration;
 
 /// The interval between pings. Together with the timeout, it detects a dead connection within 14 s, which is sooner
 /// than TCP's retransmission backoff, while tolerating a host that stalls for less than 10 s.
@@ -38,18 +38,13 @@ impl Protocols {
     ///
     /// # Errors
     /// Returns [`NetworkError::Transport`] if a protocol rejects its configuration.
-    pub(crate) fn new(
-        config: &NetworkConfig,
-        key: PublicKey,
-        topics: &Topics,
-        trusted: BTreeSet<PeerId>,
-    ) -> Result<Self, NetworkError> {
+    pub(crate) fn new(config: &NetworkConfig, key: PublicKey, topics: &Topics) -> Result<Self, NetworkError> {
         let identify = identify::Config::new(PROTOCOL_VERSION.to_owned(), key)
             .with_agent_version(config.agent.clone())
             .with_interval(IDENTIFY_INTERVAL)
             .with_cache_size(0);
         Ok(Self {
-            gate: Gate::new(config, trusted),
+            gate: Gate::new(config),
             gossip: gossip::new_behavior(topics)?,
             status: request::new_behavior(request::STATUS, config.request_timeout),
             peers: request::new_behavior(request::PEERS, config.request_timeout),

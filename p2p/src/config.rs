@@ -2,6 +2,7 @@
 use crate::{NetworkError, limits};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, Ipv4Addr},
     path::PathBuf,
     time::Duration,
@@ -15,9 +16,27 @@ pub const PEERS_MAX_DEFAULT: usize = 50;
 pub const PEERS_PER_ADDRESS_MAX_DEFAULT: usize = 8;
 /// The default ban duration for an untrusted peer.
 pub const BAN_DEFAULT: Duration = Duration::from_secs(3_600);
-/// The default ban duration for a trusted peer or validator. It is short, so that a mistaken ban cannot halt the
-/// cluster.
-pub const PROTECTED_BAN_DEFAULT: Duration = Duration::from_secs(10);
+/// The default ban duration for a trusted peer. It is short, so that a mistaken ban cannot halt the cluster.
+pub const TRUSTED_BAN_DEFAULT: Duration = Duration::from_secs(10);
+
+/// The rule for which untrusted peers may connect. Trusted peers always may.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Admission {
+    /// Any peer of the same chain may connect.
+    #[default]
+    Open,
+    /// Only these peers may connect. Any other is disconnected as soon as it has proved its peer ID.
+    Closed(BTreeSet<PeerId>),
+}
+
+impl Admission {
+    pub(crate) fn accepts(&self, peer: &PeerId) -> bool {
+        match self {
+            Self::Open => true,
+            Self::Closed(allowed) => allowed.contains(peer),
+        }
+    }
+}
 
 /// The network configuration. Fields are named after the corresponding geth and reth flags, where those exist.
 #[derive(Debug, Clone)]
@@ -32,8 +51,10 @@ pub struct NetworkConfig {
     pub bootnodes: Vec<Multiaddr>,
     /// The peers that are always kept connected and are exempt from the peer limit (`--trusted-peers`).
     pub trusted_peers: Vec<Multiaddr>,
-    /// The maximum number of untrusted peers, inbound and outbound (`--max-peers`). With 0, only trusted peers and
-    /// validators can connect.
+    /// The untrusted peers that may connect (`--closed`, `--allowed-peers`).
+    pub admission: Admission,
+    /// The maximum number of untrusted peers, inbound and outbound (`--max-peers`). With 0, only trusted peers can
+    /// connect.
     pub max_peers: usize,
     /// The maximum number of untrusted connections from one IPv4 address or IPv6 /64.
     pub max_peers_per_address: usize,
@@ -51,8 +72,8 @@ pub struct NetworkConfig {
     pub request_timeout: Duration,
     /// The ban duration for an untrusted peer.
     pub ban: Duration,
-    /// The ban duration for a trusted peer or validator.
-    pub protected_ban: Duration,
+    /// The ban duration for a trusted peer.
+    pub trusted_ban: Duration,
 }
 
 impl NetworkConfig {
@@ -64,6 +85,7 @@ impl NetworkConfig {
             external: None,
             bootnodes: Vec::new(),
             trusted_peers: Vec::new(),
+            admission: Admission::Open,
             max_peers: PEERS_MAX_DEFAULT,
             max_peers_per_address: PEERS_PER_ADDRESS_MAX_DEFAULT,
             nodekey,
@@ -73,7 +95,7 @@ impl NetworkConfig {
             agent: concat!("pervade/", env!("CARGO_PKG_VERSION")).to_owned(),
             request_timeout: limits::REQUEST_TIMEOUT,
             ban: BAN_DEFAULT,
-            protected_ban: PROTECTED_BAN_DEFAULT,
+            trusted_ban: TRUSTED_BAN_DEFAULT,
         }
     }
 
@@ -106,15 +128,21 @@ impl NetworkConfig {
     ///
     /// # Errors
     /// Returns [`NetworkError::Address`] or [`NetworkError::Setting`] with the name of the invalid setting.
-    pub(crate) fn check(&self) -> Result<(), NetworkError> {
+    pub fn check(&self) -> Result<(), NetworkError> {
         for (setting, addresses) in [("bootnodes", &self.bootnodes), ("trusted-peers", &self.trusted_peers)] {
             for address in addresses {
                 peer_of(setting, address)?;
             }
         }
         let value = self.trusted_peers.len();
-        if value > limits::PROTECTED_PEERS_MAX {
+        if value > limits::TRUSTED_PEERS_MAX {
             return Err(NetworkError::Setting { setting: "trusted-peers", value, rule: "at most 512" });
+        }
+        if let Admission::Closed(allowed) = &self.admission
+            && allowed.len() > limits::ALLOWED_PEERS_MAX
+        {
+            let value = allowed.len();
+            return Err(NetworkError::Setting { setting: "allowed-peers", value, rule: "at most 4,096" });
         }
         let value = self.max_peers;
         if value > limits::ADDRESS_BOOK_PEERS_MAX {
@@ -207,6 +235,16 @@ mod tests {
             let error = peer_of("bootnodes", &address.parse().unwrap()).unwrap_err().to_string();
             assert!(error.starts_with("bootnodes: /"), "{error}");
         }
+    }
+
+    #[test]
+    fn limits_allowed_peers() {
+        let check = |count| {
+            let admission = Admission::Closed((0..count).map(|_| PeerId::random()).collect());
+            NetworkConfig { admission, ..NetworkConfig::new(PathBuf::new()) }.check()
+        };
+        check(limits::ALLOWED_PEERS_MAX).unwrap();
+        assert!(check(limits::ALLOWED_PEERS_MAX + 1).unwrap_err().to_string().starts_with("allowed-peers is 4097"));
     }
 
     #[test]

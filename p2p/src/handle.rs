@@ -1,6 +1,6 @@
 //! The handle through which consumers control the network.
 use crate::{
-    NetworkError, PeerHead, RequestError,
+    Admission, NetworkError, PeerHead, RequestError,
     event::{Direction, MessageToken},
     limits,
     metrics::count_dropped,
@@ -10,12 +10,9 @@ use crate::{
 };
 use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId, request_response::ResponseChannel};
-use std::{
-    collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -27,7 +24,6 @@ pub struct NetworkHandle {
     pub(crate) urgent: mpsc::Sender<Command>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) head: Arc<watch::Sender<PeerHead>>,
-    pub(crate) protected: Arc<watch::Sender<BTreeSet<PeerId>>>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Receiver<Vec<Multiaddr>>,
 }
@@ -103,12 +99,6 @@ impl NetworkHandle {
         self.head.send_replace(head);
     }
 
-    /// Replaces the set of validator peers, which are exempt from the peer limit. Only the first
-    /// [`limits::PROTECTED_PEERS_MAX`] are protected. Trusted peers are always protected.
-    pub fn protect(&self, peers: BTreeSet<PeerId>) {
-        self.protected.send_replace(peers);
-    }
-
     /// Returns information about the connected peers.
     ///
     /// # Errors
@@ -140,12 +130,21 @@ impl NetworkHandle {
         Ok(peer)
     }
 
-    /// Removes a peer from the address book and the trusted set, and disconnects it. The peer may still reconnect.
+    /// Removes a peer from the address book and the trusted set, and disconnects it. The peer may reconnect if the
+    /// [`Admission`] rule accepts it.
     ///
     /// # Errors
     /// Returns [`NetworkError::Stopped`] if the network has stopped.
     pub async fn remove_peer(&self, peer: PeerId) -> Result<(), NetworkError> {
         self.commands.send(Command::RemovePeer { peer }).await.map_err(|_| NetworkError::Stopped)
+    }
+
+    /// Replaces the rule for untrusted peers, and disconnects those that it does not accept.
+    ///
+    /// # Errors
+    /// Returns [`NetworkError::Stopped`] if the network has stopped.
+    pub async fn set_admission(&self, admission: Admission) -> Result<(), NetworkError> {
+        self.commands.send(Command::SetAdmission { admission }).await.map_err(|_| NetworkError::Stopped)
     }
 
     /// Stops the network, and returns once the address book is saved and the connections are closed.
@@ -194,8 +193,8 @@ pub struct PeerInfo {
     pub head: PeerHead,
     /// The peer's score, from 0 (best) to -100 (banned).
     pub score: i32,
-    /// Whether the peer is trusted or a validator.
-    pub protected: bool,
+    /// Whether the peer is trusted.
+    pub trusted: bool,
     /// The round-trip time of the last ping, in milliseconds.
     pub ping_ms: Option<u64>,
     /// The age of the connection, in seconds.
@@ -259,6 +258,7 @@ pub(crate) enum Command {
     Counts { reply: oneshot::Sender<NetworkCounts> },
     AddPeer { peer: PeerId, address: Multiaddr },
     RemovePeer { peer: PeerId },
+    SetAdmission { admission: Admission },
     Shutdown { reply: oneshot::Sender<()> },
 }
 
@@ -268,7 +268,6 @@ pub(crate) struct Commands {
     pub(crate) urgent: mpsc::Receiver<Command>,
     pub(crate) others: mpsc::Receiver<Command>,
     pub(crate) head: watch::Receiver<PeerHead>,
-    pub(crate) protected: watch::Receiver<BTreeSet<PeerId>>,
     pub(crate) peer_count: Arc<AtomicUsize>,
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
     /// The sender that responders use. It is weak so that the task does not keep itself alive.
@@ -280,7 +279,6 @@ pub(crate) fn handle(peer_id: PeerId, head: PeerHead) -> (NetworkHandle, Command
     let (urgent, urgent_in) = mpsc::channel(limits::URGENT_COMMANDS_MAX);
     let (commands, commands_in) = mpsc::channel(limits::COMMANDS_MAX);
     let (head, head_in) = watch::channel(head);
-    let (protected, protected_in) = watch::channel(BTreeSet::new());
     let (listening_out, listening) = watch::channel(Vec::new());
     let peer_count = Arc::<AtomicUsize>::default();
     let task = Commands {
@@ -288,10 +286,9 @@ pub(crate) fn handle(peer_id: PeerId, head: PeerHead) -> (NetworkHandle, Command
         urgent: urgent_in,
         others: commands_in,
         head: head_in,
-        protected: protected_in,
         peer_count: peer_count.clone(),
         listening: listening_out,
     };
-    let (head, protected) = (Arc::new(head), Arc::new(protected));
-    (NetworkHandle { peer_id, urgent, commands, head, protected, peer_count, listening }, task)
+    let head = Arc::new(head);
+    (NetworkHandle { peer_id, urgent, commands, head, peer_count, listening }, task)
 }

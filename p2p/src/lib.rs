@@ -3,7 +3,7 @@
 //! ```text
 //!            NetworkHandle                                NetworkEvents
 //!   publish, validate, request, respond          peers │ consensus │ requests │ gateway │ transactions
-//!   report, update_head, protect, peers                 ▲ bounded queues, by priority
+//!   report, update_head, add_peer, peers                ▲ bounded queues, by priority
 //!                │ bounded queues                       │
 //!                ▼                                      │
 //!   ┌─ driver: one task ────────────────────────────────┴──────────────────────────────────────────┐
@@ -43,7 +43,8 @@
 //! - A slow consumer never blocks the swarm. Its messages are dropped and counted instead. Transactions never displace
 //!   votes, and peer events are never dropped.
 //! - A gossip message is forwarded only after the consumer accepts it. A rejection penalizes the sender.
-//! - Untrusted peers never displace trusted peers or validators. Peers from other chains fail the handshake.
+//! - Untrusted peers never displace trusted peers. Peers from other chains fail the handshake.
+//! - In a closed network, no protocol runs on a connection to a peer that is neither trusted nor allowed.
 //! - Peer IDs are authenticated by Noise or TLS. The status and addresses that a peer reports are unverified.
 //!
 //! # Non-goals
@@ -84,7 +85,8 @@ pub use address_file::ADDRESS_BOOK_VERSION;
 pub use alloy_eips::eip2124::{ForkFilterKey, ForkHash, ForkId};
 pub use chain::ChainIdentity;
 pub use config::{
-    BAN_DEFAULT, NetworkConfig, PEERS_MAX_DEFAULT, PEERS_PER_ADDRESS_MAX_DEFAULT, PORT_DEFAULT, PROTECTED_BAN_DEFAULT,
+    Admission, BAN_DEFAULT, NetworkConfig, PEERS_MAX_DEFAULT, PEERS_PER_ADDRESS_MAX_DEFAULT, PORT_DEFAULT,
+    TRUSTED_BAN_DEFAULT,
 };
 pub use driver::start;
 pub use error::{NetworkError, RequestError};

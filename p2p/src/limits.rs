@@ -61,7 +61,7 @@ pub const REQUESTS_OUT_MAX: usize = 32;
 /// The maximum number of inbound requests in flight per protocol. It bounds the memory needed for responses.
 pub const REQUESTS_IN_MAX: usize = 32;
 /// The share of [`REQUESTS_IN_MAX`] available to untrusted peers, so that peers that never read their responses cannot
-/// keep a validator from syncing.
+/// keep a trusted peer from syncing.
 pub const UNTRUSTED_REQUESTS_MAX: usize = REQUESTS_IN_MAX / 2;
 /// The timeout for a request and its response.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -73,9 +73,11 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 // --- Connections ----------------------------------------------------------------------------------------
 
-/// The maximum total number of unauthenticated inbound connections.
+/// The number of slots for unauthenticated inbound connections that all IP addresses share.
 pub const CONNECTIONS_PENDING_IN_MAX: usize = 128;
-/// The maximum number of dials in progress.
+/// The number of additional slots for each IP address of a trusted peer, for TCP and for QUIC.
+pub const CONNECTIONS_PENDING_RESERVED: usize = 4;
+/// The number of dials in progress at which only trusted peers are dialed.
 pub const CONNECTIONS_PENDING_OUT_MAX: usize = 32;
 /// The maximum number of connections per peer. Both sides may dial simultaneously, over TCP and QUIC.
 pub const CONNECTIONS_PER_PEER_MAX: usize = 3;
@@ -85,11 +87,13 @@ pub const STREAMS_PER_CONNECTION_MAX: usize = 256;
 pub const CONNECTION_UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after which an idle connection is closed.
 pub const CONNECTION_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum number of protected peers. It fits four validator sets of the maximum size.
-pub const PROTECTED_PEERS_MAX: usize = 512;
+/// The maximum number of trusted peers. It fits four validator sets of the maximum size.
+pub const TRUSTED_PEERS_MAX: usize = 512;
+/// The maximum number of peers on the allow list of a closed network.
+pub const ALLOWED_PEERS_MAX: usize = 4_096;
 /// The inbound bandwidth limit of an untrusted peer, across all of its streams. Flow control holds back any excess.
 pub const UNTRUSTED_BYTES_PER_SECOND_MAX: u64 = 8 * 1024 * 1024;
-/// The inbound bandwidth limit of a trusted peer or validator.
+/// The inbound bandwidth limit of a trusted peer.
 pub const TRUSTED_BYTES_PER_SECOND_MAX: u64 = 256 * 1024 * 1024;
 
 // --- Addresses ------------------------------------------------------------------------------------------

@@ -82,6 +82,12 @@ fn resolve(name: String) -> Lookup {
     Box::pin(async move { Ok(tokio::net::lookup_host((name, 0)).await?.map(|address| address.ip()).collect()) })
 }
 
+/// Returns the IP addresses that the DNS name of an address resolves to, or `None` if the lookup fails.
+pub(crate) async fn ips_of(address: &Multiaddr) -> Option<Vec<IpAddr>> {
+    let found = resolve(name_of(address)?).await.ok()?;
+    Some(found.into_iter().take(ADDRESSES_PER_NAME_MAX).collect())
+}
+
 /// Returns the DNS name at the start of an address, if there is one.
 fn name_of(address: &Multiaddr) -> Option<String> {
     match address.iter().next()? {

@@ -144,6 +144,16 @@ impl<'a> Frame<'a> {
         self.host.gas_left()
     }
 
+    /// Moves the rest of the call to a separate meter if possible. See [`PrecompileHost::detach_gas`].
+    pub fn detach_gas(&mut self) -> bool {
+        self.host.detach_gas()
+    }
+
+    /// Returns to the caller's meter. See [`PrecompileHost::attach_gas`].
+    pub fn attach_gas(&mut self) -> Result<(), PrecompileError> {
+        self.host.attach_gas()
+    }
+
     /// Reads a storage slot of a precompile's account.
     pub fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         self.host.load(account, slot)

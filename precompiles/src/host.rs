@@ -9,6 +9,13 @@ pub trait PrecompileHost {
     fn charge(&mut self, gas: u64) -> Result<(), PrecompileError>;
     /// Returns the remaining gas.
     fn gas_left(&self) -> u64;
+    /// Moves the rest of the call to a separate meter without a limit. The sender neither pays for its gas nor receives
+    /// its refunds, so the precompile must bound the remaining work and must not fail.
+    ///
+    /// Returns `false` and does nothing if a contract made the call, because it could revert the unpaid work.
+    fn detach_gas(&mut self) -> bool;
+    /// Undoes [`Self::detach_gas`], and charges the caller for the gas that was used since.
+    fn attach_gas(&mut self) -> Result<(), PrecompileError>;
     /// Reads a storage slot of a precompile's account, at the price of SLOAD.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;
     /// Writes a storage slot of a precompile's account, with the price and refund of SSTORE.

@@ -47,8 +47,10 @@ impl MemoryHost {
     /// Calls a precompile from an account at a Unix time. The writes of a failed call are rolled back.
     pub(crate) fn call(
         &mut self,
-        (address, precompile): (Address, &dyn Precompile),
-        (caller, now): (Address, u64),
+        address: Address,
+        precompile: &dyn Precompile,
+        caller: Address,
+        now: u64,
         input: &[u8],
     ) -> Result<Bytes, PrecompileError> {
         self.before.clear();
@@ -84,6 +86,14 @@ impl PrecompileHost for MemoryHost {
 
     fn gas_left(&self) -> u64 {
         u64::MAX
+    }
+
+    fn detach_gas(&mut self) -> bool {
+        true
+    }
+
+    fn attach_gas(&mut self) -> Result<(), PrecompileError> {
+        Ok(())
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {

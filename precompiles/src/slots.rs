@@ -46,6 +46,11 @@ impl Field {
         self.get(word).saturating_to()
     }
 
+    /// Returns whether the field is nonzero.
+    pub fn is_set(self, word: U256) -> bool {
+        !self.get(word).is_zero()
+    }
+
     /// Reads a field of 160 bits.
     pub fn get_address(self, word: U256) -> Address {
         Address::from_word(B256::from(self.get(word)))

@@ -1,12 +1,40 @@
 //! The access rules and the TLS certificate, which an operator can reload while the server runs.
-use crate::{RpcConfig, clients::Identity};
-use parking_lot::RwLock;
-use std::sync::Arc;
+use crate::{
+    Role, Roles, RpcConfig,
+    clients::{Connection, Credential, Identity},
+};
+use hyper::{HeaderMap, Uri};
+use parking_lot::{Mutex, RwLock};
+use std::sync::{Arc, Weak};
 use tokio_rustls::rustls::ServerConfig;
 
 /// A handle to the access rules of the running servers. Clones share the rules.
 #[derive(Debug, Clone)]
-pub struct AccessLists(Arc<RwLock<Arc<AccessRules>>>);
+pub struct AccessLists {
+    rules: Arc<RwLock<Arc<AccessRules>>>,
+    /// The open WebSockets. Their number is limited like that of all connections.
+    sockets: Arc<Mutex<Vec<OpenWebSocket>>>,
+}
+
+/// A WebSocket, which keeps the roles that it was opened with.
+#[derive(Debug)]
+pub(crate) struct OpenWebSocket {
+    pub(crate) connection: Weak<Connection>,
+    pub(crate) credential: Option<Credential>,
+    pub(crate) roles: Roles,
+}
+
+impl OpenWebSocket {
+    /// Closes the socket if the rules no longer give it the same roles. Returns whether it is still open.
+    fn enforce(&self, rules: &AccessRules) -> bool {
+        let Some(connection) = self.connection.upgrade() else { return false };
+        let is_current = rules.identity.authenticate(self.credential).is_ok_and(|grant| grant.roles == self.roles);
+        if !is_current {
+            connection.close();
+        }
+        is_current
+    }
+}
 
 /// One version of the access rules. A request uses the same version from start to finish.
 #[derive(Debug, Default)]
@@ -17,24 +45,45 @@ pub(crate) struct AccessRules {
     pub(crate) ws_origins: Vec<String>,
     /// The origins that may read HTTP responses (CORS), or `*` for all.
     pub(crate) http_origins: Vec<String>,
-    /// The rules that attribute a request to a client.
+    /// The rules that authenticate a request and attribute it to a client.
     pub(crate) identity: Identity,
     /// The TLS configuration, if TLS is enabled.
     pub(crate) tls: Option<Arc<ServerConfig>>,
 }
 
 impl AccessLists {
-    pub(crate) fn new(config: &RpcConfig) -> Self {
-        Self(Arc::new(RwLock::new(Arc::new(AccessRules::from_config(config)))))
+    /// Creates the rules of a configuration.
+    pub fn new(config: &RpcConfig) -> Self {
+        Self { rules: Arc::new(RwLock::new(Arc::new(AccessRules::from_config(config)))), sockets: Arc::default() }
     }
 
-    /// Replaces the rules with those of a new configuration. In-flight requests keep the old rules.
+    /// Replaces the rules with those of a new configuration, and closes the WebSockets whose key was removed or has
+    /// other roles. In-flight requests keep the old rules.
     pub fn replace(&self, config: &RpcConfig) {
-        *self.0.write() = Arc::new(AccessRules::from_config(config));
+        let (rules, mut sockets) = (Arc::new(AccessRules::from_config(config)), self.sockets.lock());
+        *self.rules.write() = rules.clone();
+        sockets.retain(|socket| socket.enforce(&rules));
+    }
+
+    /// Returns whether a request has the `read` role.
+    pub fn may_read(&self, uri: &Uri, headers: &HeaderMap) -> bool {
+        let grant = self.get().identity.authenticate(Credential::of_request(uri, headers));
+        grant.is_ok_and(|grant| grant.roles.contains(Role::Read))
+    }
+
+    /// Subjects a new WebSocket to later changes of the rules.
+    pub(crate) fn track(&self, socket: OpenWebSocket) {
+        let mut sockets = self.sockets.lock();
+        // A failed upgrade leaves the connection open, so the same one may be tracked again.
+        sockets.retain(|other| other.connection.strong_count() > 0 && !other.connection.ptr_eq(&socket.connection));
+        // The rules may have changed since the socket was authenticated.
+        if socket.enforce(&self.get()) {
+            sockets.push(socket);
+        }
     }
 
     pub(crate) fn get(&self) -> Arc<AccessRules> {
-        self.0.read().clone()
+        self.rules.read().clone()
     }
 }
 
@@ -44,7 +93,7 @@ impl AccessRules {
             vhosts: config.http_vhosts.clone(),
             ws_origins: config.ws_origins.clone(),
             http_origins: config.http_corsdomain.clone(),
-            identity: Identity::new(&config.keys, &config.proxies),
+            identity: Identity::new(config),
             tls: config.tls.clone(),
         }
     }

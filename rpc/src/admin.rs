@@ -72,7 +72,7 @@ fn peer(peer: &PeerConnection) -> serde_json::Value {
     value!({
         "id": peer.peer_id,
         "name": peer.agent,
-        "network": { "remoteAddress": peer.address, "inbound": peer.is_inbound, "trusted": peer.is_protected },
+        "network": { "remoteAddress": peer.address, "inbound": peer.is_inbound, "trusted": peer.is_trusted },
         "protocols": { "eth": { "number": peer.head } },
     })
 }

@@ -1,5 +1,5 @@
 //! The configuration of the JSON-RPC servers.
-use crate::limits::RpcLimits;
+use crate::{ApiKey, limits::RpcLimits};
 use std::{
     net::{IpAddr, SocketAddr},
     path::PathBuf,
@@ -26,8 +26,11 @@ pub struct RpcConfig {
     pub http_vhosts: Vec<String>,
     /// The origins that may open a WebSocket, or `*` for all. Requests without an `Origin` header are always allowed.
     pub ws_origins: Vec<String>,
-    /// The API keys. Each key has its own resource budgets.
-    pub keys: Vec<String>,
+    /// The API keys. Each key has its own roles and resource budgets.
+    pub keys: Vec<ApiKey>,
+    /// Whether requests without an API key are rejected. Otherwise they have all roles. Health probes and IPC never
+    /// need a key.
+    pub requires_key: bool,
     /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<IpAddr>,
     /// The TLS configuration of the HTTP and WebSocket listeners, or `None` to disable TLS. The ALPN protocols are `h2`
@@ -52,6 +55,7 @@ impl Default for RpcConfig {
             http_vhosts: vec!["localhost".into()],
             ws_origins: Vec::new(),
             keys: Vec::new(),
+            requires_key: false,
             proxies: Vec::new(),
             tls: None,
             explorer: false,

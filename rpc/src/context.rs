@@ -121,7 +121,7 @@ pub struct PeerConnection {
     /// Whether the peer opened the connection.
     pub is_inbound: bool,
     /// Whether the peer is trusted and has a reserved connection slot.
-    pub is_protected: bool,
+    pub is_trusted: bool,
     /// The latest block number that the peer reports.
     pub head: u64,
 }

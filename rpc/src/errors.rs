@@ -1,4 +1,5 @@
 //! The errors that the server returns, with the codes and messages that wallets expect from geth.
+use crate::Role;
 use alloy_primitives::{B256, Bytes, U256};
 use jsonrpsee::types::ErrorObjectOwned;
 use pervade_evm_ext::{BlockError, ExecutionError, SimulationError, TraceError, TransactionRule};
@@ -42,6 +43,12 @@ pub enum RpcError {
     MethodNotFound {
         /// The method name that the client sent.
         method: String,
+    },
+    /// The client's API key does not have the role that the method requires.
+    #[error("this method requires an API key with the {} role", role.name())]
+    RoleRequired {
+        /// The method's role.
+        role: Role,
     },
     /// The client tried to subscribe without a WebSocket.
     #[error("notifications not supported")]
@@ -202,6 +209,8 @@ impl RpcError {
             | Self::LogBlocks { .. }
             | Self::LogResults { .. }
             | Self::Busy => -32005,
+            // "Unauthorized" in EIP-1193.
+            Self::RoleRequired { .. } => 4100,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
             Self::Storage(StorageError::Pruned { .. } | StorageError::BlockPruned { .. }) => 4444,

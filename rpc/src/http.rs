@@ -1,10 +1,11 @@
 //! The HTTP layer in front of JSON-RPC: access control, health probes and the explorer.
 use crate::{
-    access::AccessLists,
-    clients::{Caller, Clients, Connection, Exchange, UnknownKey},
+    access::{AccessLists, OpenWebSocket},
+    clients::{Caller, Clients, Connection, Credential, Exchange, Unauthenticated},
     explorer,
 };
 use futures_util::future::Either;
+use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use jsonrpsee::{
     core::BoxError,
     server::{HttpBody, HttpRequest, HttpResponse},
@@ -112,10 +113,9 @@ where
         if let Some(response) = self.access.respond(&request) {
             return Either::Left(ready(Ok(response)));
         }
-        match self.access.caller(&mut request) {
-            Err(UnknownKey) => return Either::Left(ready(Ok(text(401, "unknown API key\n".into())))),
-            Ok(caller) => caller.map(|caller| request.extensions_mut().insert(caller)),
-        };
+        if let Err(error) = self.access.identify(&mut request) {
+            return Either::Left(ready(Ok(unauthorized(&error))));
+        }
         if is_upgrade(&request) {
             request.extensions_mut().insert(Transport::Ws);
         }
@@ -124,17 +124,25 @@ where
 }
 
 impl Access {
-    /// Identifies the caller, if the request came through a listener. Removes the extensions that it uses, because each
-    /// call of a batch clones all remaining ones.
-    fn caller(&self, request: &mut HttpRequest) -> Result<Option<Caller>, UnknownKey> {
+    /// Authenticates a request, and adds its roles and its caller as extensions. Removes the extensions that it uses,
+    /// because each call of a batch clones all remaining ones.
+    fn identify(&self, request: &mut HttpRequest) -> Result<(), Unauthenticated> {
+        let identity = &self.lists.get().identity;
+        let credential = Credential::of_request(request.uri(), request.headers());
+        let grant = identity.authenticate(credential)?;
         let extensions = request.extensions_mut();
+        extensions.insert(grant.roles);
         let (Some(connection), Some(exchange)) =
             (extensions.remove::<Arc<Connection>>(), extensions.remove::<Arc<Exchange>>())
         else {
-            return Ok(None);
+            return Ok(());
         };
-        let client = self.lists.get().identity.client(request.uri(), request.headers(), connection.address)?;
-        Ok(Some(Caller::new(self.clients.client(client), connection, exchange)))
+        if is_upgrade(request) {
+            self.lists.track(OpenWebSocket { connection: Arc::downgrade(&connection), credential, roles: grant.roles });
+        }
+        let client = self.clients.client(identity.client(grant, request.headers(), connection.address));
+        request.extensions_mut().insert(Caller::new(client, connection, exchange));
+        Ok(())
     }
 
     /// Returns the response if this layer handles the request, or `None` to pass it on to JSON-RPC.
@@ -153,8 +161,18 @@ impl Access {
         if !is_host_allowed(&self.lists.get().vhosts, host) {
             return Some(text(403, "invalid host specified; add it to --http.vhosts to allow it\n".into()));
         }
-        let file = || explorer::file(request).filter(|_| self.explorer);
-        get.then(|| file().unwrap_or_else(|| text(200, GREETING.into())))
+        get.then(|| self.page(request))
+    }
+
+    /// Returns a file of the explorer, or the greeting.
+    fn page(&self, request: &HttpRequest) -> HttpResponse {
+        let identity = &self.lists.get().identity;
+        // The path of a file is not a key, so look for a key only if anonymous requests are rejected.
+        let credential = || Credential::of_request(request.uri(), request.headers());
+        match identity.authenticate(None).or_else(|_| identity.authenticate(credential())) {
+            Ok(_) => explorer::file(request).filter(|_| self.explorer).unwrap_or_else(|| text(200, GREETING.into())),
+            Err(error) => unauthorized(&error),
+        }
     }
 
     /// Returns whether an origin may open a WebSocket. Only browsers send an origin. If none are configured, local
@@ -215,13 +233,24 @@ fn text(status: u16, body: String) -> HttpResponse {
     HttpResponse::from_parts(parts, body)
 }
 
+/// Returns a 401 response. Its challenge makes a browser ask for the key, and then send it with every request.
+fn unauthorized(error: &Unauthenticated) -> HttpResponse {
+    let mut response = text(401, format!("{error}\n"));
+    response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(r#"Basic realm="Pervade API key""#));
+    response
+}
+
 /// Returns a CORS layer that checks each request against the current list of origins.
 pub(crate) fn cors(lists: AccessLists) -> CorsLayer {
     let allowed = AllowOrigin::predicate(move |origin, _| {
         let lists = lists.get();
         origin.to_str().is_ok_and(|origin| lists.http_origins.iter().any(|allowed| covers(allowed, origin)))
     });
-    CorsLayer::new().allow_origin(allowed).allow_methods(AllowMethods::any()).allow_headers(AllowHeaders::any())
+    // The wildcard would not cover the `Authorization` header.
+    CorsLayer::new()
+        .allow_origin(allowed)
+        .allow_methods(AllowMethods::any())
+        .allow_headers(AllowHeaders::mirror_request())
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!  TCP ─> clients (per-client connection limits)
-//!           └> http (hosts, origins, CORS, /health, /ready, explorer)
+//!           └> http (hosts, origins, CORS, API keys, /health, /ready, explorer)
 //!                └> gzip (large responses) ─> cbor (for devices) ─> jsonrpsee (bodies, batches, WebSockets)
-//!                     └> middleware (namespace checks, metrics, tracing, concurrent batches)
+//!                     └> middleware (namespace and role checks, metrics, tracing, concurrent batches)
 //!                          └> eth/*  net  web3  txpool  pervade ──> convert ──> JSON
 //!                               │ light: inline       │ heavy: bounded blocking threads
 //!                               └──────────> storage, txpool, evm-ext
@@ -62,6 +62,7 @@ mod pervade;
 mod receipt_proof;
 pub mod reference;
 mod replay;
+mod roles;
 mod server;
 mod subscribe;
 mod subscription;
@@ -84,4 +85,6 @@ pub use http::{Probe, is_host_allowed};
 pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
+pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus};
+pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};

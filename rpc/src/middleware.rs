@@ -1,9 +1,9 @@
-//! The middleware around every call: namespace checks, metrics, tracing spans and concurrent batches.
+//! The middleware around every call: namespace and role checks, metrics, tracing spans and concurrent batches.
 //!
 //! jsonrpsee runs the calls of a batch sequentially. This middleware runs them concurrently in one task, so that 50
 //! submitted transactions wait for one sync of the pool's journal instead of 50.
 use crate::{
-    RpcError,
+    Role, Roles, RpcError,
     api::{self, Cost},
     clients::{Budget, CallGuard, Caller},
     http::Transport,
@@ -39,6 +39,7 @@ struct Method {
     http: bool,
     ws: bool,
     cost: Cost,
+    role: Role,
     succeeded: Counter,
     failed: Counter,
     seconds: Histogram,
@@ -52,6 +53,7 @@ impl MethodTable {
             http: http(name),
             ws: ws(name),
             cost,
+            role: Role::of_method(name),
             succeeded: counter!("pervade_rpc_requests_total", "method" => name, "outcome" => "success"),
             failed: counter!("pervade_rpc_requests_total", "method" => name, "outcome" => "error"),
             seconds: histogram!("pervade_rpc_request_seconds", "method" => name),
@@ -67,7 +69,13 @@ impl MethodTable {
         let name = request.method_name();
         match self.by_name.get(name) {
             Some(method) if method.cost == Cost::Subscription && !ws => Err(RpcError::NotificationsUnsupported),
-            Some(method) if if ws { method.ws } else { method.http } => Ok(method),
+            Some(method) if if ws { method.ws } else { method.http } => {
+                if request.extensions().get::<Roles>().is_some_and(|roles| roles.contains(method.role)) {
+                    return Ok(method);
+                }
+                method.failed.increment(1);
+                Err(RpcError::RoleRequired { role: method.role })
+            }
             _ => {
                 self.unknown.increment(1);
                 Err(RpcError::MethodNotFound { method: name.chars().take(64).collect() })

@@ -12,7 +12,7 @@ use alloy_primitives::{B256, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_contracts::trust_level_of;
 use pervade_evm_ext::{canonical::value_json, mapping};
-use pervade_rpc_types::{ObservationEntry, ObservationPage, ObservedValue, SourceLog, TrustLevel};
+use pervade_rpc_types::{ObservationEntry, ObservationPage, ObservedValue, SourceLog, TimeSource, TrustLevel};
 use pervade_storage::{
     Direction, ObservationFilter, ObservationOrigin, ObservationPosition, ObservationRecord, StorageError,
     TransactionLocation,
@@ -259,6 +259,7 @@ impl EntryBuilder {
                 exponent: record.exponent,
                 data: record.data.clone(),
                 time_ms: U64::from(record.time_ms),
+                time_source: TimeSource::from_abi(record.time_source).unwrap_or_default(),
             },
             input: matches!(record.origin, ObservationOrigin::Call | ObservationOrigin::Translation)
                 .then(|| transaction.input().clone()),

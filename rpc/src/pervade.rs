@@ -12,9 +12,10 @@ use alloy_consensus::Header;
 use alloy_primitives::{B256, Bytes, U64};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_chainspec::{ValidatorConfig, decode_validator_set, validator_set_hash};
-use pervade_rpc_types::{CertifiedHeader, NodeStatus, ValidatorChange, ValidatorsResponse};
+use pervade_rpc_types::{CertifiedHeader, ChainTimeAhead, NodeStatus, ValidatorChange, ValidatorsResponse};
 use pervade_storage::StorageError;
 use serde::Serialize;
+use std::time::UNIX_EPOCH;
 
 /// The maximum number of validator set changes per response. Each is at most about 20 KiB.
 pub(crate) const VALIDATOR_CHANGES_MAX: usize = 256;
@@ -44,6 +45,7 @@ fn node_status(api: &Api) -> Result<NodeStatus, RpcError> {
     let claimed = cluster.iter().flat_map(|cluster| &cluster.peers).map(|peer| peer.head).max();
     let highest = claimed.unwrap_or_default().max(head.number());
     let validators = validators(api, head.number().saturating_add(1))?;
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     Ok(NodeStatus {
         client_version: api.context.client_version.clone(),
         chain_id: U64::from(api.spec().chain_id()),
@@ -51,11 +53,13 @@ fn node_status(api: &Api) -> Result<NodeStatus, RpcError> {
         number: U64::from(head.number()),
         hash: head.hash,
         timestamp: U64::from(head.header().timestamp),
+        chain_time_ahead: ChainTimeAhead::measure(head.header().timestamp, now),
         highest: U64::from(highest),
         lag: U64::from(highest - head.number()),
         validators: validators.len(),
         members: members(api, head.number(), &validators, cluster.as_ref())?,
         cluster,
+        snapshot: None,
     })
 }
 

@@ -1,5 +1,5 @@
 //! The crate's error type.
-use crate::json::quoted;
+use crate::{calendar::write_rfc3339, json::quoted};
 use alloy_primitives::B256;
 
 /// The label of the step limit. Exceeding it fails the whole payload, not just one value.
@@ -84,6 +84,25 @@ pub enum Error {
     /// A required value is missing.
     #[error("no value")]
     NoValue,
+    /// The payload has no timestamp where the mapping expects one.
+    #[error("the time was not found in the payload")]
+    TimeNotFound,
+    /// A timestamp lies further before its message than the mapping tolerates.
+    #[error("the time {} is more than {} before the message's time", write_rfc3339(*.time_ms), span(*.tolerance_seconds))]
+    TimeTooOld {
+        /// The timestamp in Unix milliseconds.
+        time_ms: u64,
+        /// The mapping's past tolerance.
+        tolerance_seconds: u64,
+    },
+    /// A timestamp lies further after its message than the mapping tolerates.
+    #[error("the time {} is more than {} after the message's time", write_rfc3339(*.time_ms), span(*.tolerance_seconds))]
+    TimeAhead {
+        /// The timestamp in Unix milliseconds.
+        time_ms: u64,
+        /// The mapping's future tolerance.
+        tolerance_seconds: u64,
+    },
     /// The input exceeds one of the [`limits`](crate::limits).
     #[error("{what} exceed the limit of {limit}")]
     LimitExceeded {
@@ -117,6 +136,14 @@ impl Error {
 
     pub(crate) fn limit(what: &'static str, limit: usize) -> Self {
         Self::LimitExceeded { what, limit: u64::try_from(limit).unwrap_or(u64::MAX) }
+    }
+}
+
+/// Formats a duration in seconds, or in days if it is several whole days.
+fn span(seconds: u64) -> String {
+    match (seconds / 86_400, seconds % 86_400) {
+        (days @ 2.., 0) => format!("{days} days"),
+        _ => format!("{seconds} s"),
     }
 }
 

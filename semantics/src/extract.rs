@@ -2,7 +2,7 @@
 use crate::{
     cbor,
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     jsonpath::Path,
     limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX},
     mapping::Format,
@@ -74,7 +74,7 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
         }
     };
     match path.find(&root, &root) {
-        Some(Value::Number(number)) => {
+        Some(DocumentValue::Number(number)) => {
             meter.spend(prices::NUMBER.saturating_mul(STRIP_COST_FACTOR))?;
             let mut digits = number.number().clone();
             let mut exponent = number.exponent();
@@ -93,10 +93,10 @@ pub fn extract(format: Format, document: &[u8], path: &str, meter: &mut dyn Mete
             let exponent = i8::try_from(exponent).map_err(|_| Error::Inexact)?;
             Ok(Extracted::Number { number: to_i256(&digits).ok_or(Error::Inexact)?, exponent })
         }
-        Some(Value::Text(text)) => Ok(Extracted::Text(text.clone())),
-        Some(Value::Bool(flag)) => Ok(Extracted::Bool(*flag)),
-        Some(Value::Bytes(bytes)) => Ok(Extracted::Bytes(bytes.clone())),
-        Some(Value::Null | Value::Array(_) | Value::Object(_)) | None => Err(Error::NoValue),
+        Some(DocumentValue::Text(text)) => Ok(Extracted::Text(text.clone())),
+        Some(DocumentValue::Bool(flag)) => Ok(Extracted::Bool(*flag)),
+        Some(DocumentValue::Bytes(bytes)) => Ok(Extracted::Bytes(bytes.clone())),
+        Some(DocumentValue::Null | DocumentValue::Array(_) | DocumentValue::Object(_)) | None => Err(Error::NoValue),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Decodes payloads from heterogeneous devices and contracts into canonical observations.
 //!
-//! A [`Model`] lists properties with their units, scales and ranges. A [`Mapping`] describes how to decode one kind of
+//! A [`SemanticModel`] lists properties with their units, scales and ranges. A [`Mapping`] describes how to decode one kind of
 //! payload into those properties.
 //!
 //! ```text
@@ -61,11 +61,13 @@ mod text;
 pub mod ucum;
 mod xml;
 
+pub use calendar::write_rfc3339;
 pub use error::Error;
 pub use extract::{Extracted, extract};
 pub use identifier::{canonical, subject};
 pub use mapping::{
-    DecodedPayload, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, ValueRejected,
+    DecodedPayload, EventTime, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, TimeSource,
+    ValueRejected,
 };
 pub use meter::{Meter, WorkCounter, prices};
-pub use model::{Model, Property, ValueKind, from_i256, to_i256};
+pub use model::{Property, SemanticModel, ValueKind, from_i256, to_i256};

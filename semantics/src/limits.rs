@@ -65,6 +65,16 @@ pub const ABSENT_VALUES_MAX: usize = 64;
 pub const TABLE_POINTS_MAX: usize = 256;
 /// The maximum width of a numeric binary field, in bits.
 pub const FIELD_BITS_MAX: u64 = 256;
+/// The default for how far a timestamp may lie before its message, in seconds (730 days). An older one comes from a
+/// clock that was reset. Meters legitimately report values from the end of the previous billing year.
+pub const PAST_TOLERANCE_SECONDS: u64 = 730 * 86_400;
+/// The largest past tolerance that a mapping can declare, in seconds (100 years).
+pub const PAST_TOLERANCE_SECONDS_MAX: usize = 36_525 * 86_400;
+/// The default for how far a timestamp may lie after its message, in seconds.
+pub const FUTURE_TOLERANCE_SECONDS: u64 = 30;
+/// The largest future tolerance that a mapping can declare, in seconds. A value from the future remains the latest
+/// value until its time has passed.
+pub const FUTURE_TOLERANCE_SECONDS_MAX: usize = 86_400;
 
 const _: () = assert!(DEPTH_MAX < DOCUMENT_DEPTH_MAX);
 // Two numbers of maximum size can still be multiplied.

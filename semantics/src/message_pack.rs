@@ -12,7 +12,7 @@
 //! any memory is allocated.
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     number::{Decimal, float32, float64},
 };
 use alloy_primitives::hex;
@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the input is invalid, and [`Error::LimitExceeded`] if it is nested too
 /// deeply.
-pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
+pub(crate) fn parse(bytes: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     let mut reader = MessagePackReader { bytes, at: 0, depth_max };
     let value = reader.item(0)?;
     if reader.at < bytes.len() { Err(Error::payload(reader.at, "trailing bytes after the object")) } else { Ok(value) }
@@ -39,20 +39,20 @@ struct MessagePackReader<'a> {
 }
 
 impl<'a> MessagePackReader<'a> {
-    fn item(&mut self, depth: usize) -> Result<Value, Error> {
+    fn item(&mut self, depth: usize) -> Result<DocumentValue, Error> {
         let at = self.at;
         let first = u8::try_from(self.unsigned(1)?).unwrap_or_default();
-        let number = |number: Option<Decimal>| number.map_or(Value::Null, Value::Number);
+        let number = |number: Option<Decimal>| number.map_or(DocumentValue::Null, DocumentValue::Number);
         Ok(match first {
-            0x00..=0x7f => Value::Number(Decimal::from(u64::from(first))),
+            0x00..=0x7f => DocumentValue::Number(Decimal::from(u64::from(first))),
             0x80..=0x8f => self.map(u64::from(first & 0x0f), depth)?,
             0x90..=0x9f => self.array(u64::from(first & 0x0f), depth)?,
             0xa0..=0xbf => self.text(u64::from(first & 0x1f))?,
-            0xc0 => Value::Null,
-            0xc2 | 0xc3 => Value::Bool(first == 0xc3),
+            0xc0 => DocumentValue::Null,
+            0xc2 | 0xc3 => DocumentValue::Bool(first == 0xc3),
             0xc4..=0xc6 => {
                 let length = self.unsigned(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xc4))))?;
-                Value::Bytes(self.take(length)?.to_vec())
+                DocumentValue::Bytes(self.take(length)?.to_vec())
             }
             0xc7..=0xc9 => {
                 let length = self.unsigned(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xc7))))?;
@@ -60,10 +60,12 @@ impl<'a> MessagePackReader<'a> {
             }
             0xca => number(float32(u32::try_from(self.unsigned(4)?).unwrap_or_default())?),
             0xcb => number(float64(self.unsigned(8)?)?),
-            0xcc..=0xcf => {
-                Value::Number(Decimal::from(self.unsigned(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xcc))))?))
+            0xcc..=0xcf => DocumentValue::Number(Decimal::from(
+                self.unsigned(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xcc))))?,
+            )),
+            0xd0..=0xd3 => {
+                DocumentValue::Number(self.signed(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xd0))))?)
             }
-            0xd0..=0xd3 => Value::Number(self.signed(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xd0))))?),
             0xd4..=0xd8 => self.extension(1u64.wrapping_shl(u32::from(first.wrapping_sub(0xd4))))?,
             0xd9..=0xdb => {
                 let length = self.unsigned(1usize.wrapping_shl(u32::from(first.wrapping_sub(0xd9))))?;
@@ -77,28 +79,28 @@ impl<'a> MessagePackReader<'a> {
                 let length = self.unsigned(if first == 0xde { 2 } else { 4 })?;
                 self.map(length, depth)?
             }
-            0xe0..=0xff => Value::Number(Decimal::from(i64::from(first.cast_signed()))),
+            0xe0..=0xff => DocumentValue::Number(Decimal::from(i64::from(first.cast_signed()))),
             0xc1 => return Err(Error::payload(at, "reserved type byte 0xc1")),
         })
     }
 
-    fn array(&mut self, length: u64, depth: usize) -> Result<Value, Error> {
+    fn array(&mut self, length: u64, depth: usize) -> Result<DocumentValue, Error> {
         let depth = self.nested_depth(depth)?;
         self.check_length(length)?;
-        (0..length).map(|_| self.item(depth)).collect::<Result<_, _>>().map(Value::Array)
+        (0..length).map(|_| self.item(depth)).collect::<Result<_, _>>().map(DocumentValue::Array)
     }
 
-    fn map(&mut self, length: u64, depth: usize) -> Result<Value, Error> {
+    fn map(&mut self, length: u64, depth: usize) -> Result<DocumentValue, Error> {
         let depth = self.nested_depth(depth)?;
         self.check_length(length.saturating_mul(2))?;
         let mut members = BTreeMap::new();
         for _ in 0..length {
             let at = self.at;
             let name = match self.item(depth)? {
-                Value::Text(name) => name,
-                Value::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
+                DocumentValue::Text(name) => name,
+                DocumentValue::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
                 // Only integers are allowed, because other numbers have several encodings.
-                Value::Number(number) if !matches!(self.bytes.get(at), Some(0xca | 0xcb)) => number.to_string(),
+                DocumentValue::Number(number) if !matches!(self.bytes.get(at), Some(0xca | 0xcb)) => number.to_string(),
                 _ => return Err(Error::payload(at, "map key must be a string, byte string or integer")),
             };
             let value = self.item(depth)?;
@@ -106,17 +108,17 @@ impl<'a> MessagePackReader<'a> {
                 return Err(Error::payload(at, "duplicate map key"));
             }
         }
-        Ok(Value::Object(members))
+        Ok(DocumentValue::Object(members))
     }
 
-    fn text(&mut self, length: u64) -> Result<Value, Error> {
+    fn text(&mut self, length: u64) -> Result<DocumentValue, Error> {
         let at = self.at;
         let text =
             std::str::from_utf8(self.take(length)?).map_err(|_| Error::payload(at, "string is not valid UTF-8"))?;
-        Ok(Value::Text(text.to_owned()))
+        Ok(DocumentValue::Text(text.to_owned()))
     }
 
-    fn extension(&mut self, length: u64) -> Result<Value, Error> {
+    fn extension(&mut self, length: u64) -> Result<DocumentValue, Error> {
         let kind = u8::try_from(self.unsigned(1)?).unwrap_or_default();
         let (seconds, nanoseconds) = match (kind, length) {
             (TIMESTAMP, 4) => (Decimal::from(self.unsigned(4)?), 0),
@@ -128,9 +130,9 @@ impl<'a> MessagePackReader<'a> {
                 let nanoseconds = self.unsigned(4)?;
                 (self.signed(8)?, nanoseconds)
             }
-            _ => return Ok(Value::Bytes(self.take(length)?.to_vec())),
+            _ => return Ok(DocumentValue::Bytes(self.take(length)?.to_vec())),
         };
-        seconds.add(&Decimal::new(nanoseconds, -9)?).map(Value::Number)
+        seconds.add(&Decimal::new(nanoseconds, -9)?).map(DocumentValue::Number)
     }
 
     fn nested_depth(&self, depth: usize) -> Result<usize, Error> {
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
     use crate::{json::write, limits::DEPTH_MAX};
 
-    fn read(digits: &str) -> Result<Value, Error> {
+    fn read(digits: &str) -> Result<DocumentValue, Error> {
         parse(&hex::decode(digits.replace(' ', "")).unwrap(), DEPTH_MAX)
     }
 
@@ -195,8 +197,8 @@ mod tests {
         ] {
             assert_eq!(write(&read(bytes).unwrap_or_else(|error| panic!("{bytes}: {error}"))), expected, "{bytes}");
         }
-        assert_eq!(read("c4020102"), Ok(Value::Bytes(vec![1, 2])));
-        assert_eq!(read("d50101 02"), Ok(Value::Bytes(vec![1, 2])));
+        assert_eq!(read("c4020102"), Ok(DocumentValue::Bytes(vec![1, 2])));
+        assert_eq!(read("d50101 02"), Ok(DocumentValue::Bytes(vec![1, 2])));
         assert!(read("81 c40101 02").unwrap().get("0x01").is_some());
     }
 

@@ -61,11 +61,13 @@ pub mod prices {
 pub(crate) struct Work<'a> {
     meter: &'a mut dyn Meter,
     steps: u64,
+    /// The value of `now` in expressions, in Unix milliseconds.
+    pub(crate) now_ms: u64,
 }
 
 impl<'a> Work<'a> {
     pub(crate) fn new(meter: &'a mut dyn Meter) -> Self {
-        Self { meter, steps: 0 }
+        Self { meter, steps: 0, now_ms: 0 }
     }
 
     /// Counts and charges one step.

@@ -1,7 +1,7 @@
 //! Models, which define properties with their types, units, scales and ranges.
 use crate::{
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::{DOCUMENT_DEPTH_MAX, IRI_BYTES_MAX, PROGRAM_BYTES_MAX, PROPERTIES_MAX},
     number::Decimal,
     ucum::Unit,
@@ -61,12 +61,12 @@ pub struct Property {
 
 /// A list of properties that payloads are decoded into.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Model {
+pub struct SemanticModel {
     iri: String,
     properties: Vec<Property>,
 }
 
-impl Model {
+impl SemanticModel {
     /// Creates a model and validates its properties.
     ///
     /// # Errors
@@ -121,7 +121,7 @@ impl Model {
         let document =
             json::parse(document, DOCUMENT_DEPTH_MAX).map_err(|error| invalid("document", error.to_string()))?;
         check_members(&document, "document", &["iri", "description", "properties"])?;
-        let list = document.get("properties").and_then(Value::as_array);
+        let list = document.get("properties").and_then(DocumentValue::as_array);
         let list = list.ok_or_else(|| invalid("properties", "must be an array"))?;
         let properties =
             list.iter().enumerate().map(|(position, value)| property(value, &format!("properties/{position}")));
@@ -144,10 +144,10 @@ impl Model {
     }
 }
 
-fn property(value: &Value, at: &str) -> Result<Property, Error> {
+fn property(value: &DocumentValue, at: &str) -> Result<Property, Error> {
     check_members(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum"])?;
     let iri = text(value, "iri").map_err(|_| invalid(format!("{at}/iri"), "must be a string"))?;
-    let kind = value.get("kind").and_then(Value::as_text).unwrap_or("Number");
+    let kind = value.get("kind").and_then(DocumentValue::as_text).unwrap_or("Number");
     let kind = ValueKind::ALL.into_iter().find(|known| known.name() == kind);
     let kind = kind.ok_or_else(|| invalid(format!("{at}/kind"), "must be Number, Text, Bool, Bytes or Position"))?;
     let exponent = match value.get("exponent") {
@@ -174,18 +174,18 @@ fn property(value: &Value, at: &str) -> Result<Property, Error> {
         id: keccak256(iri),
         iri: iri.to_owned(),
         kind,
-        unit: value.get("unit").map_or(Some(""), Value::as_text).unwrap_or("?").to_owned(),
+        unit: value.get("unit").map_or(Some(""), DocumentValue::as_text).unwrap_or("?").to_owned(),
         exponent,
         minimum: bound("minimum", I256::MIN)?,
         maximum: bound("maximum", I256::MAX)?,
     })
 }
 
-fn text<'a>(value: &'a Value, name: &str) -> Result<&'a str, Error> {
-    value.get(name).and_then(Value::as_text).ok_or_else(|| invalid(name, "must be a string"))
+fn text<'a>(value: &'a DocumentValue, name: &str) -> Result<&'a str, Error> {
+    value.get(name).and_then(DocumentValue::as_text).ok_or_else(|| invalid(name, "must be a string"))
 }
 
-fn check_members(value: &Value, at: &str, names: &[&str]) -> Result<(), Error> {
+fn check_members(value: &DocumentValue, at: &str, names: &[&str]) -> Result<(), Error> {
     let members = value.as_object().ok_or_else(|| invalid(at, "must be an object"))?;
     match members.keys().find(|name| !names.contains(&name.as_str())) {
         None => Ok(()),
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn scales_bounds_to_the_exponent() {
         let text = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2,"minimum":-40,"maximum":85.5}]}"#;
-        let model = Model::parse(text).unwrap();
+        let model = SemanticModel::parse(text).unwrap();
         let property = &model.properties()[0];
         assert_eq!(
             (property.minimum, property.maximum),
@@ -255,7 +255,7 @@ mod tests {
             (r#"{"iri":"urn:t"},{"iri":"urn:t"}"#, "properties/1/iri"),
         ] {
             let text = format!(r#"{{"iri":"urn:m","properties":[{property}]}}"#);
-            match Model::parse(text.as_bytes()) {
+            match SemanticModel::parse(text.as_bytes()) {
                 Err(Error::InvalidModel { at: location, .. }) => assert_eq!(location, at, "{property}"),
                 other => panic!("{property}: {other:?}"),
             }
@@ -266,7 +266,7 @@ mod tests {
     fn enforces_property_limit() {
         let model = |count: usize| {
             let list: Vec<_> = (0..count).map(|position| format!(r#"{{"iri":"urn:{position}"}}"#)).collect();
-            Model::parse(format!(r#"{{"iri":"urn:m","properties":[{}]}}"#, list.join(",")).as_bytes())
+            SemanticModel::parse(format!(r#"{{"iri":"urn:m","properties":[{}]}}"#, list.join(",")).as_bytes())
         };
         assert!(model(PROPERTIES_MAX).is_ok());
         assert!(matches!(model(PROPERTIES_MAX + 1), Err(Error::LimitExceeded { .. })));

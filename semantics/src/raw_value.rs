@@ -1,7 +1,7 @@
 //! Raw scalar values from a payload, before a mapping interprets them.
 use crate::{
     error::Error,
-    json::{Value, quoted},
+    json::{DocumentValue, quoted},
     meter::{Work, prices},
     number::{Decimal, Rational},
     text::number_end,
@@ -28,17 +28,17 @@ pub(crate) enum RawValue {
 
 impl RawValue {
     /// Converts a tree value to a scalar. `null` yields `None`.
-    pub(crate) fn from_value(value: &Value) -> Result<Option<Self>, Error> {
+    pub(crate) fn from_value(value: &DocumentValue) -> Result<Option<Self>, Error> {
         Ok(Some(match value {
-            Value::Null => return Ok(None),
-            Value::Bool(value) => Self::Bool(*value),
-            Value::Number(number) => Self::Number(number.to_rational()),
-            Value::Text(text) => Self::Text(text.clone()),
-            Value::Bytes(bytes) => Self::Bytes(bytes.clone()),
-            Value::Array(list) => return Err(not_a_scalar(format!("an array of {} elements", list.len()))),
-            Value::Object(members) => match members.get("#text") {
+            DocumentValue::Null => return Ok(None),
+            DocumentValue::Bool(value) => Self::Bool(*value),
+            DocumentValue::Number(number) => Self::Number(number.to_rational()),
+            DocumentValue::Text(text) => Self::Text(text.clone()),
+            DocumentValue::Bytes(bytes) => Self::Bytes(bytes.clone()),
+            DocumentValue::Array(list) => return Err(not_a_scalar(format!("an array of {} elements", list.len()))),
+            DocumentValue::Object(members) => match members.get("#text") {
                 // An XML element that has both text and attributes.
-                Some(Value::Text(text)) => Self::Text(text.clone()),
+                Some(DocumentValue::Text(text)) => Self::Text(text.clone()),
                 _ => return Err(not_a_scalar(format!("an object of {} members", members.len()))),
             },
         }))
@@ -48,12 +48,12 @@ impl RawValue {
     ///
     /// # Errors
     /// Returns [`Error::Inexact`] if a number has no finite decimal expansion.
-    pub(crate) fn to_value(&self) -> Result<Value, Error> {
+    pub(crate) fn to_value(&self) -> Result<DocumentValue, Error> {
         Ok(match self {
-            Self::Number(number) => Value::Number(number.to_decimal()?),
-            Self::Text(text) => Value::Text(text.clone()),
-            Self::Bool(value) => Value::Bool(*value),
-            Self::Bytes(bytes) => Value::Bytes(bytes.clone()),
+            Self::Number(number) => DocumentValue::Number(number.to_decimal()?),
+            Self::Text(text) => DocumentValue::Text(text.clone()),
+            Self::Bool(value) => DocumentValue::Bool(*value),
+            Self::Bytes(bytes) => DocumentValue::Bytes(bytes.clone()),
         })
     }
 

@@ -1,9 +1,12 @@
 //! Checks the bundled models and mappings against their example payloads.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use alloy_primitives::B256;
-use pervade_semantics::{DecodedPayload, Format, Mapping, Model, WorkCounter, json, subject};
+use alloy_primitives::{B256, keccak256};
+use pervade_semantics::{
+    DecodedPayload, Format, Mapping, SemanticModel, TimeSource, ValueKind, WorkCounter, json, subject,
+};
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -35,7 +38,7 @@ fn payload(example: &str) -> Vec<u8> {
 fn compile(model: &str, document: &str) -> Mapping {
     let format =
         Format::from_name(serde_json::from_str::<Value>(document).unwrap()["format"].as_str().unwrap()).unwrap();
-    let model = Model::parse(model.as_bytes()).unwrap();
+    let model = SemanticModel::parse(model.as_bytes()).unwrap();
     Mapping::compile(&model, format, document.as_bytes()).unwrap_or_else(|error| panic!("{document}: {error}"))
 }
 
@@ -50,8 +53,9 @@ fn read(mapping: &Mapping, payload: &[u8]) -> DecodedPayload {
 }
 
 /// Returns an observation's property, value, unit and time as strings.
-fn row(property: &str, observation: &json::Value) -> [String; 4] {
-    let text = |member, default| observation.get(member).and_then(json::Value::as_text).unwrap_or(default).to_owned();
+fn row(property: &str, observation: &json::DocumentValue) -> [String; 4] {
+    let text =
+        |member, default| observation.get(member).and_then(json::DocumentValue::as_text).unwrap_or(default).to_owned();
     [property.to_owned(), json::write(observation.get("value").unwrap()), text("unit", ""), text("time", NOW_TEXT)]
 }
 
@@ -85,6 +89,40 @@ fn every_mapping_reads_its_examples() {
         assert!(mappings.iter().filter(|name| name.starts_with(&dir)).count() >= 2, "{dir}");
     }
     assert!(mappings.len() >= 30, "{} mappings", mappings.len());
+}
+
+/// A trigger keeps one state per subject and property. Two sensors that shared it would fire it on every message.
+#[test]
+fn no_example_has_two_values_for_one_trigger_state_or_a_replaced_time() {
+    let mut faults = Vec::new();
+    for example in names(".expected.json") {
+        let mut seen = BTreeSet::new();
+        for found in read(&bundled(example.split('.').next().unwrap()), &payload(&example)).observations {
+            let is_compared = !matches!(found.kind, ValueKind::Text | ValueKind::Bytes);
+            if is_compared && !seen.insert((found.subject, found.property, found.time_ms)) {
+                faults.push(format!("{example}: a second value {}", found.number));
+            }
+            if found.time_source == TimeSource::Fallback {
+                faults.push(format!("{example}: the time is not found"));
+            }
+        }
+    }
+    assert_eq!(faults, [""; 0]);
+}
+
+#[test]
+fn further_sensors_of_a_device_are_parts_of_it() {
+    let part = |name: &str| keccak256([B256::ZERO.as_slice(), name.as_bytes()].concat());
+    let senml = r#"[{"n":"/3303/0/5700","v":4},{"n":"/3303/1/5700","v":12}]"#.as_bytes().to_vec();
+    let tasmota = r#"{"DS18B20-1":{"Temperature":4},"DS18B20-2":{"Temperature":12}}"#.as_bytes().to_vec();
+    for (name, payload, expected) in [
+        ("climate/lwm2m-climate", senml, [B256::ZERO, part("1")]),
+        ("climate/lwm2m-tlv", payload("climate/lwm2m-tlv.instances"), [B256::ZERO, part("1")]),
+        ("climate/tasmota-sensors", tasmota, [part("DS18B20-1"), part("DS18B20-2")]),
+    ] {
+        let subjects: Vec<_> = read(&bundled(name), &payload).observations.iter().map(|found| found.subject).collect();
+        assert_eq!(subjects, expected, "{name}");
+    }
 }
 
 #[test]

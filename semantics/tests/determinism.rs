@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, Keccak256, U256, keccak256};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use pervade_semantics::{Format, Mapping, Model, WorkCounter, cbor, json};
+use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter, cbor, json};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, env, process::Command};
 
@@ -281,9 +281,9 @@ fn words(numbers: &[usize]) -> Vec<u8> {
     numbers.iter().flat_map(|number| U256::from(*number).to_be_bytes::<32>()).collect()
 }
 
-fn model() -> Model {
+fn model() -> SemanticModel {
     let properties = r#"[{"iri":"urn:t","unit":"Cel","exponent":-3},{"iri":"urn:s","kind":"Text"},{"iri":"urn:b","kind":"Bool"},{"iri":"urn:d","kind":"Bytes"}]"#;
-    Model::parse(format!(r#"{{"iri":"urn:m","properties":{properties}}}"#).as_bytes()).unwrap()
+    SemanticModel::parse(format!(r#"{{"iri":"urn:m","properties":{properties}}}"#).as_bytes()).unwrap()
 }
 
 /// Returns a hash of the results, errors and work of `cases` random cases, and the number of cases per category that

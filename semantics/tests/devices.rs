@@ -1,15 +1,15 @@
 //! Decodes payloads from commercial devices with short mappings.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
-use pervade_semantics::{DecodedPayload, Format, Mapping, Model, Observation, WorkCounter, json, subject};
+use pervade_semantics::{DecodedPayload, Format, Mapping, Observation, SemanticModel, WorkCounter, json, subject};
 
 /// 2026-12-18T16:00:00Z
 const NOW: u64 = 1_797_609_600_000;
 /// 2026-12-18T15:00:00Z
 const AN_HOUR_AGO: u64 = NOW - 3_600_000;
 
-fn model() -> Model {
-    Model::parse(
+fn model() -> SemanticModel {
+    SemanticModel::parse(
         br#"{"iri":"urn:model","properties":[
         {"iri":"urn:t","unit":"Cel","exponent":-2}, {"iri":"urn:h","unit":"%","exponent":-2},
         {"iri":"urn:pressure","unit":"Pa"}, {"iri":"urn:w","unit":"W","exponent":-1}, {"iri":"urn:wh","unit":"W.h"},

@@ -1,6 +1,6 @@
 //! Checks the bundled envelopes against messages from each network server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use pervade_semantics::{Format, Mapping, Model, WorkCounter, subject};
+use pervade_semantics::{Format, Mapping, SemanticModel, TimeSource, WorkCounter, subject};
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
@@ -51,7 +51,7 @@ fn messages() -> [(&'static str, Value); 8] {
 fn all_envelopes_yield_same_observations() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contracts");
     let read = |path: &str| fs::read(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"));
-    let model = Model::parse(&read("models/climate/model.json")).unwrap();
+    let model = SemanticModel::parse(&read("models/climate/model.json")).unwrap();
     let binary: Value = serde_json::from_slice(&read("models/climate/milesight-em300.mapping.json")).unwrap();
     let text = json!({"format": "Json", "observations": [
         {"property": "http://qudt.org/vocab/quantitykind/Temperature", "value": "$.t"}]});
@@ -68,6 +68,7 @@ fn all_envelopes_yield_same_observations() {
         let device = if name == "onem2m" { given } else { subject("urn:dev:mac:0018b20000000b20") };
         for observation in &decoded.observations {
             assert_eq!((observation.subject, observation.time_ms / 1_000), (device, 1_538_573_926), "{name}");
+            assert_eq!(observation.time_source, TimeSource::Payload, "{name}");
         }
         assert_eq!(decoded.observations[0].number.as_i64(), 2_720, "{name}");
         assert_eq!(decoded.observations.len(), if name == "onem2m" { 1 } else { 2 }, "{name}");

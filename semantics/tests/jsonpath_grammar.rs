@@ -2,12 +2,12 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use pervade_semantics::{
     Error,
-    json::{Value, parse, write},
+    json::{DocumentValue, parse, write},
     jsonpath::{Path, Query},
 };
 
 fn find(query: &str, document: &str) -> Option<String> {
-    let document: Value = parse(document.as_bytes(), 16).unwrap();
+    let document: DocumentValue = parse(document.as_bytes(), 16).unwrap();
     Path::parse(query).unwrap().find(&document, &document).map(write)
 }
 

@@ -1,6 +1,6 @@
 //! Checks that the JSON Schema for mapping documents agrees with the mapping compiler.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use pervade_semantics::{Format, Mapping, Model};
+use pervade_semantics::{Format, Mapping, SemanticModel};
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
@@ -140,7 +140,7 @@ fn documentation_examples_satisfy_the_schema() {
 #[test]
 fn compiler_rejects_documents_that_the_schema_rejects() {
     let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:t"}]}"#;
-    let model = Model::parse(model).unwrap();
+    let model = SemanticModel::parse(model).unwrap();
     let schema = Schema::load();
     let rule = |rule: Value| json!({"observations": [rule]});
     let plain = json!({"property": "urn:t", "value": "$.t"});

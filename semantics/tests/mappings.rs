@@ -1,12 +1,12 @@
 //! End-to-end tests for mappings in each format.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, keccak256};
-use pervade_semantics::{Error, Format, Mapping, Model, WorkCounter, abi, json};
+use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter, abi, json};
 
 const NOW: u64 = 1_700_000_000_000;
 
-fn model() -> Model {
-    Model::parse(
+fn model() -> SemanticModel {
+    SemanticModel::parse(
         br#"{"iri":"urn:model","properties":[
         {"iri":"urn:t","unit":"Cel","exponent":-2,"minimum":-60,"maximum":150},
         {"iri":"urn:h","unit":"%","exponent":-1},

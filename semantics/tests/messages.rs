@@ -1,13 +1,15 @@
 //! Decodes device messages in the forms in which servers, gateways and libraries deliver them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::{B256, keccak256};
-use pervade_semantics::{DecodedPayload, Error, Format, Mapping, Model, Observation, WorkCounter, json, subject};
+use pervade_semantics::{
+    DecodedPayload, Error, Format, Mapping, Observation, SemanticModel, WorkCounter, json, subject,
+};
 
 /// 2026-12-18T16:00:00Z
 const NOW: u64 = 1_797_609_600_000;
 
-fn model() -> Model {
-    Model::parse(
+fn model() -> SemanticModel {
+    SemanticModel::parse(
         br#"{"iri":"urn:model","properties":[
         {"iri":"urn:t","unit":"Cel","exponent":-2,"minimum":-60,"maximum":200},
         {"iri":"urn:h","unit":"%","exponent":-1,"minimum":0,"maximum":100},

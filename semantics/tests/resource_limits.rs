@@ -1,13 +1,13 @@
 //! Checks that mappings and payloads cannot cause more work than they are charged for.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
-use pervade_semantics::{Error, Format, Mapping, Model, WorkCounter, limits::PAYLOAD_BYTES_MAX};
+use pervade_semantics::{Error, Format, Mapping, SemanticModel, WorkCounter, limits::PAYLOAD_BYTES_MAX};
 
 const NOW: u64 = 1_700_000_000_000;
 
 fn compile(format: Format, program: &str) -> Result<Mapping, Error> {
     let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","exponent":-2},{"iri":"urn:s","kind":"Text"}]}"#;
-    Mapping::compile(&Model::parse(model).unwrap(), format, program.as_bytes())
+    Mapping::compile(&SemanticModel::parse(model).unwrap(), format, program.as_bytes())
 }
 
 #[test]

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 use alloy_primitives::B256;
 use pervade_semantics::{
-    Error, Format, Mapping, Meter, Model, WorkCounter, extract,
+    Error, Format, Mapping, Meter, SemanticModel, WorkCounter, extract,
     limits::PAYLOAD_BYTES_MAX,
     number::{Decimal, Rounding},
     prices, ucum,
@@ -19,8 +19,8 @@ fn case(name: &'static str, run: impl Fn(&mut WorkCounter) -> Result<(), Error> 
     Case { name, run: Box::new(run) }
 }
 
-fn model() -> Model {
-    Model::parse(
+fn model() -> SemanticModel {
+    SemanticModel::parse(
         br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2},{"iri":"urn:s","kind":"Text"}]}"#,
     )
     .unwrap()

@@ -21,11 +21,14 @@ const outputs = {
   'PlainFreight.hex': hex(compile(target, 'PlainFreight.sol').bytecode),
   'Parcels.hex': hex(compile(target, 'Parcels.sol').bytecode),
   'MockDatabase.hex': hex(compile(library, 'test/MockDatabase.sol').deployed),
+  // 5574, 3860: a mock is installed directly, so the limits on code size do not apply.
+  'MockThings.hex': hex(compile(library, 'test/MockThings.sol', { allowed: ['5574', '3860'] }).deployed),
   'Shipping.hex': hex(compile(target, 'Shipping.sol').bytecode),
   'Delivery.hex': hex(compile(target, 'Delivery.sol').bytecode),
   'Lockers.hex': hex(compile(target, 'Lockers.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
+  'ColdChain.hex': hex(compile(library, 'examples/ColdChain.sol').bytecode),
   'Encounter.hex': hex(compile(library, 'examples/Encounter.sol').bytecode),
   // Warning 5159 is about `selfdestruct`, which this contract uses on purpose.
   'Hostile.hex': hex(compile(target, 'Hostile.sol', { allowed: ['5159'] }).bytecode),

@@ -25,4 +25,13 @@ step 'deploys two transactions with Ignition in seconds' deploys
 tests() { hardhat test; }
 step 'runs tests against the node' tests
 
+mocks() {
+  local library=../../../contracts
+  rm -rf mocks/contracts && mkdir -p mocks/contracts/examples &&
+    cp -r "$library"/*.sol "$library/test" mocks/contracts &&
+    cp "$library/examples/Alarm.sol" mocks/contracts/examples &&
+    hardhat --config mocks.config.js test
+}
+step 'tests a trigger with the Solidity mock' mocks
+
 finish

@@ -92,13 +92,15 @@ await step('publishes and reads values with each key type', async () => {
     assert.deepEqual(await client.getLatest({ thing: device }), {});
     await client.publishMessage(await device.sign({ temperature: 21.5, humidity: 40 }, { mapping }));
     // A late observation is added to the history but does not replace the latest value.
-    const late = await client.publishMessage(await device.sign({ temperature: -3.25 }, { mapping, observedAtMs: 1700000000000 }));
+    const yesterday = Date.now() - 86_400_000;
+    const late = await client.publishMessage(await device.sign({ temperature: -3.25 }, { mapping, observedAtMs: yesterday }));
     const latest = await client.getLatest({ thing: device.id });
     assert.deepEqual(Object.entries(latest).map(([name, { value }]) => [name, value]), [[TEMPERATURE, 21.5], [HUMIDITY, 40]]);
     assert.deepEqual([latest[TEMPERATURE].exact, latest[TEMPERATURE].unit], [{ number: 2150n, exponent: -2 }, 'Cel']);
     const observations = await collect(client.getObservations({ thing: device, property: TEMPERATURE }));
     assert.deepEqual(observations.map(({ value }) => value), [21.5, -3.25]);
-    assert.deepEqual([observations[1].transactionHash, observations[1].trustLevel, observations[1].time.getUTCFullYear()], [late.transactionHash, 'device', 2023]);
+    assert.deepEqual([observations[1].transactionHash, observations[1].trustLevel, observations[1].time.getTime()], [late.transactionHash, 'device', yesterday]);
+    assert.deepEqual([latest[TEMPERATURE].timeSource, observations[1].timeSource], ['message', 'message']);
     assert.equal((await client.getObservations({ thing: device, newestFirst: true }).next()).value.value, -3.25);
   }
 });

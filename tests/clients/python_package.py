@@ -121,14 +121,16 @@ def publishes_and_reads_values_with_each_key_type():
         assert w3.pervade.latest(sensor) == {}
         w3.pervade.publish(sensor.sign({"temperature": 21.5, "humidity": 40}, mapping))
         # A late observation is added to the history but does not replace the latest value.
-        late = sensor.sign({"temperature": -3.25}, mapping, observed_at_ms=1700000000000)
+        yesterday = int(time.time()) - 86_400
+        late = sensor.sign({"temperature": -3.25}, mapping, observed_at_ms=yesterday * 1000)
         transaction = w3.pervade.publish(late)
         latest = w3.pervade.latest(sensor)
         assert {name: observation.value for name, observation in latest.items()} == {TEMPERATURE: Decimal("21.5"), HUMIDITY: Decimal(40)}
         assert latest[TEMPERATURE].unit == "Cel"
         observations = list(w3.pervade.observations(sensor, property=TEMPERATURE))
         assert [item.value for item in observations] == [Decimal("21.5"), Decimal("-3.25")]
-        assert (observations[1].transaction, observations[1].trust_level, observations[1].time.year) == (transaction, "device", 2023)
+        assert (observations[1].transaction, observations[1].trust_level, observations[1].time.timestamp()) == (transaction, "device", yesterday)
+        assert (latest[TEMPERATURE].time_source, observations[1].time_source) == ("message", "message")
         newest = next(w3.pervade.observations(sensor, newest_first=True))
         assert newest.value == Decimal("-3.25")
 

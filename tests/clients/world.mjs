@@ -12,7 +12,7 @@ export const THINGS = address(1);
 const zero32 = '0x' + '00'.repeat(32);
 
 export const OBSERVATIONS =
-  'tuple(bytes32 subject, bytes32 property, uint8 kind, int256 number, int8 exponent, bytes data, string unit, uint64 timeMs)[]';
+  'tuple(bytes32 subject, bytes32 property, uint8 kind, int256 number, int8 exponent, bytes data, string unit, uint64 timeMs, uint8 timeSource)[]';
 const PROOF = ['address', 'tuple(uint32 attempt, uint16 code, bytes result, bytes32 resultHash, uint64 observedAtMs, bytes signature)[]'];
 
 const STRUCTS = {
@@ -132,8 +132,8 @@ export class World {
     return { model: modelId, mappingId };
   }
 
-  /// Returns the result that gateways sign for a request with a mapping. An observation without its own timestamp has
-  /// time 0.
+  /// Returns the result that gateways sign for a request with a mapping. The chain sets the time of an observation
+  /// without its own timestamp.
   async read(mappingId, thing, payload) {
     const found = await this.semantics.normalize.staticCall(mappingId, thing, toUtf8Bytes(JSON.stringify(payload)));
     const observations = found.map((observation) => ({ ...observation.toObject(true), timeMs: 0n }));

@@ -41,15 +41,15 @@ contract Delivery {
         expiry = THINGS.createTrigger(_trigger(IThings.TriggerKind.AtTime, this.expired.selector, deadline));
     }
 
-    function confirmed(uint256, bytes32, bytes32, int256, int8, uint64) external onlyThings {
-        if (payments + refunds == 0) {
+    function confirmed(uint256, IThings.Firing calldata firing) external onlyThings {
+        if (firing.kind == IThings.FiringKind.Triggered && payments + refunds == 0) {
             payments = 1;
             _pay(supplier);
         }
     }
 
-    function expired(uint256, bytes32, bytes32, int256, int8, uint64) external onlyThings {
-        if (payments + refunds == 0) {
+    function expired(uint256, IThings.Firing calldata firing) external onlyThings {
+        if (firing.kind == IThings.FiringKind.Triggered && payments + refunds == 0) {
             refunds = 1;
             _pay(buyer);
         }
@@ -63,8 +63,7 @@ contract Delivery {
     function _trigger(IThings.TriggerKind kind, bytes4 action, uint64 time) private view returns (IThings.Trigger memory t) {
         t.kind = kind;
         if (kind == IThings.TriggerKind.Published) t.thing = dock;
-        t.maxAge = 1 days;
-        t.firstTime = time;
+        t.startTime = time;
         t.maxFirings = 1;
         t.action = action;
         t.actionGas = 150_000;

@@ -24,16 +24,16 @@ contract Hostile {
         behavior = behavior_;
     }
 
-    function watch(uint64 firstTime) external payable returns (uint256) {
-        return THINGS.createTrigger{value: msg.value}(_trigger(firstTime));
+    function watch(uint64 startTime) external payable returns (uint256) {
+        return THINGS.createTrigger{value: msg.value}(_trigger(startTime));
     }
 
-    function _trigger(uint64 firstTime) private pure returns (IThings.Trigger memory trigger) {
-        (trigger.kind, trigger.firstTime, trigger.interval) = (IThings.TriggerKind.Every, firstTime, 10);
+    function _trigger(uint64 startTime) private pure returns (IThings.Trigger memory trigger) {
+        (trigger.kind, trigger.startTime, trigger.interval) = (IThings.TriggerKind.Every, startTime, 10);
         (trigger.action, trigger.actionGas, trigger.maxFeePerGas) = (this.act.selector, 2_000_000, 100 gwei);
     }
 
-    function act(uint256 triggerId, bytes32, bytes32, int256, int8, uint64) external {
+    function act(uint256 triggerId, IThings.Firing calldata) external {
         require(msg.sender == address(THINGS), "only the protocol");
         calls += 1;
         if (behavior == Behavior.Revert) revert("hostile revert");

@@ -18,6 +18,7 @@ tests:
       - { series: 'pervade_consensus_missed_proposals_total{job="pervade", instance="a"}', values: '1x30 2x30' }
       - { series: 'pervade_consensus_missing_signatures{job="pervade", instance="a"}', values: '1x60' }
       - { series: 'pervade_consensus_missed_blocks_total{job="pervade", instance="a"}', values: '0+3x60' }
+      - { series: 'pervade_chain_time_ahead_seconds{job="pervade", instance="a"}', values: '1x60' }
       # A stale value from a proposer whose clock has since been corrected.
       - { series: 'pervade_clock_skew_seconds{job="pervade", instance="a"}', values: '-0.9x60' }
       - { series: 'pervade_storage_unwritten_blocks{job="pervade", instance="a"}', values: '2 16 3 16 1 0x55' }
@@ -94,6 +95,13 @@ tests:
       - { series: 'pervade_clock_skew_seconds{job="pervade", instance="a"}', values: '0.7+0.001x20' }
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeClockSkew", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: all clocks were a day ahead and have been corrected
+    interval: 1m
+    input_series:
+      - { series: 'pervade_chain_time_ahead_seconds{job="pervade", instance="a"}', values: '86400-60x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [{ labels: '{alertname="PervadeChainTimeAhead", job="pervade", instance="a"}', value: 1 }] }
 
   - name: a slow disk
     interval: 1m

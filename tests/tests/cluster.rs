@@ -1,6 +1,6 @@
 //! Tests of validator clusters that run as real processes. Long tests have a `slow_` prefix, and `cargo run -p
 //! pervade-tests --bin cluster` runs longer scenarios.
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, hex};
+use alloy_primitives::{Address, B256, Bytes, U256, hex};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::ChainSpec;
 use pervade_cli::{commands::verify::verify, remote::Remote};
@@ -243,25 +243,8 @@ async fn forwarder(node: &RunningNode, nonce: u64) -> Address {
 
 /// Returns the calldata that creates a trigger for `time`, in Unix seconds.
 fn time_trigger_call(time: u64) -> Bytes {
-    let trigger = IThings::Trigger {
-        kind: IThings::TriggerKind::AtTime,
-        thing: B256::ZERO,
-        otherThing: B256::ZERO,
-        model: B256::ZERO,
-        property: B256::ZERO,
-        comparison: IThings::Comparison::Less,
-        threshold: I256::ZERO,
-        exponent: 0,
-        hysteresis: U256::ZERO,
-        radiusMeters: 0,
-        maxAge: 0,
-        firstTime: time,
-        interval: 0,
-        maxFirings: 0,
-        action: FixedBytes([1; 4]),
-        actionGas: 100_000,
-        maxFeePerGas: 1_000_000_000_000,
-    };
+    let trigger = IThings::Trigger::new(IThings::TriggerKind::AtTime, [1; 4], 100_000, 100_000_000_000);
+    let trigger = IThings::Trigger { startTime: time, ..trigger };
     IThings::createTriggerCall { trigger }.abi_encode().into()
 }
 

@@ -5,7 +5,7 @@ use pervade_tests::{
     gateway::{BrokerProtocol, GatewayTestbed, SimulatedDevice, gateway_key},
     harness::{
         DEV_CHAIN_ID, Fees, NodeOptions, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer,
-        free_ports, sign_transfer, take_key,
+        dev_account, free_ports, sign_transfer, take_key,
     },
 };
 use serde_json::Value;
@@ -239,6 +239,30 @@ async fn slow_host_faults_raise_alerts() {
     prometheus.until_alert("PervadeDiskFull").await;
     prometheus.until_alert("PervadeDiskSlow").await;
     load.finish(Duration::ZERO).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_chain_time_that_stays_ahead_is_reported() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = || {
+        let options = NodeOptions::dev(&directory.path().join("node")).arg("--dev.period").arg("200ms");
+        options.arg("--metrics").arg("127.0.0.1:0")
+    };
+    let ahead = options().env("LD_PRELOAD", FAKETIME).env("FAKETIME", "+1d").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    let node = RunningNode::start(&ahead).await.unwrap();
+    let fees = Fees { max_fee: 100_000_000_000, tip: 1 };
+    let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, Address::repeat_byte(1), U256::ONE, fees);
+    node.rpc.call("eth_sendRawTransaction", serde_json::json!([raw])).await.unwrap();
+    node.wait_for_receipt(&hash, WAIT).await.unwrap();
+    let status = async |node: &RunningNode| node.rpc.call("pervade_nodeStatus", serde_json::json!([])).await.unwrap();
+    assert_eq!(status(&node).await.get("chainTimeAhead"), None);
+    node.stop().await.unwrap();
+
+    let node = RunningNode::start(&options()).await.unwrap();
+    let seconds = status(&node).await["chainTimeAhead"]["seconds"].as_u64().unwrap();
+    assert!((86_000..=86_400).contains(&seconds), "{seconds}");
+    Prometheus::start(directory.path(), &[node.metrics_port().unwrap()]).until_alert("PervadeChainTimeAhead").await;
+    assert!(node.log().contains("chain time is ahead of this host's clock"), "{}", node.log_tail());
 }
 
 #[tokio::test(flavor = "multi_thread")]

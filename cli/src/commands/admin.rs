@@ -34,7 +34,7 @@ pub enum AdminCommand {
     Peers(SocketArgs),
     /// Add a trusted peer until the node restarts; use the `trusted-peers` setting to make it permanent
     AddPeer(AddPeerArgs),
-    /// Disconnect from a peer and remove it from the known peers
+    /// Disconnect from a peer and remove it from the known peers; to keep it out, use the `closed` setting
     RemovePeer(RemovePeerArgs),
     /// Set the log level until the node restarts or reloads its settings
     LogLevel(LogLevelArgs),

@@ -1,9 +1,11 @@
 //! `pervade status`: shows the status of a running node, its validators and the open proposals.
 use super::governance;
 use crate::remote::Remote;
-use alloy_primitives::U64;
+use alloy_primitives::U256;
 use clap::Args;
 use pervade_node::{NodeError, config::Period};
+use pervade_rpc_types::{ClusterStatus, JoinStatus, MemberStatus, NodeStatus};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{
     fmt::Write,
@@ -16,8 +18,14 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// Arguments of `pervade status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// JSON-RPC URL of the node
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
     /// Print the status as JSON
     #[arg(long)]
@@ -27,28 +35,37 @@ pub struct StatusArgs {
     pub wait: Option<Period>,
 }
 
+/// An open governance proposal.
+#[derive(Debug, Serialize)]
+struct OpenProposal {
+    number: U256,
+    summary: String,
+}
+
 /// Runs `pervade status`.
 ///
 /// # Errors
 /// Returns an error if the node does not respond or is not ready in time.
 pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.rpc);
-    let status: Value = super::block_on(async {
+    let (mut response, proposals) = super::block_on(async {
         if let Some(time) = args.wait {
             wait(&node, time.0).await?;
         }
-        let mut status: Value = node.call("pervade_nodeStatus", json!([])).await?;
+        let response: Value = node.call("pervade_nodeStatus", json!([])).await?;
         // Ignore errors, because the chain may have no governance and the node may not serve `eth`.
-        let proposals = governance::pending(&node).await.unwrap_or_default();
-        let proposal = |(number, summary): &(_, String)| json!({ "number": number, "summary": summary });
-        status["proposals"] = proposals.iter().map(proposal).collect();
-        Ok::<_, NodeError>(status)
+        let pending = governance::pending(&node).await.unwrap_or_default();
+        let proposals: Vec<_> = pending.into_iter().map(|(number, summary)| OpenProposal { number, summary }).collect();
+        Ok::<_, NodeError>((response, proposals))
     })??;
+    let status = NodeStatus::deserialize(&response).map_err(|error| node.error(format!("invalid status: {error}")))?;
     if args.json {
-        println!("{status:#}");
+        // Print the response as received, so that omitted fields do not appear with their default values.
+        response["proposals"] = json!(proposals);
+        println!("{response:#}");
     } else {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
-        print!("{}", describe(&status, now));
+        print!("{}", describe(&status, &proposals, now));
     }
     Ok(())
 }
@@ -56,7 +73,7 @@ pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
 async fn wait(node: &Remote, time_max: Duration) -> Result<(), NodeError> {
     let started = Instant::now();
     loop {
-        let status: Result<Value, _> = node.call("pervade_nodeStatus", json!([])).await;
+        let status: Result<NodeStatus, _> = node.call("pervade_nodeStatus", json!([])).await;
         let error = match status.map(|status| not_ready_reason(&status)) {
             Ok(None) => return Ok(()),
             Ok(Some(reason)) => node.error(format!("not ready after {time_max:?}: {reason}; see `pervade status`")),
@@ -70,127 +87,134 @@ async fn wait(node: &Remote, time_max: Duration) -> Result<(), NodeError> {
 }
 
 /// Returns the reason why the node is not ready, if any.
-fn not_ready_reason(status: &Value) -> Option<&'static str> {
-    let cluster = &status["cluster"];
-    let is_only_validator = status["validators"] == 1 && cluster["role"] == "validator";
+fn not_ready_reason(status: &NodeStatus) -> Option<&'static str> {
+    let cluster = status.cluster.as_ref();
+    let is_isolated = |cluster: &ClusterStatus| {
+        let is_only_validator = status.validators == 1 && cluster.role == "validator";
+        cluster.peers.is_empty() && !is_only_validator
+    };
+    let is_not_signing = |cluster: &ClusterStatus| {
+        cluster.not_signing_reason.is_some() || cluster.signer.as_deref() == Some("disconnected")
+    };
     let conditions = [
-        (status["snapshot"].is_object(), "it is downloading a snapshot"),
-        (cluster["peers"] == json!([]) && !is_only_validator, "it has no peers"),
-        (quantity(&status["lag"]) > 0, "it is behind its peers"),
-        (cluster["stall"].is_object(), "consensus is stalled"),
-        (cluster["notSigningReason"].is_string() || cluster["signer"] == "disconnected", "it is not signing"),
+        (status.snapshot.is_some(), "it is downloading a snapshot"),
+        (cluster.is_some_and(is_isolated), "it has no peers"),
+        (!status.lag.is_zero(), "it is behind its peers"),
+        (cluster.is_some_and(|cluster| cluster.stall.is_some()), "consensus is stalled"),
+        (cluster.is_some_and(is_not_signing), "it is not signing"),
     ];
     conditions.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
 }
 
-/// Parses a hex quantity, defaulting to 0.
-fn quantity(value: &Value) -> u64 {
-    value.as_str().and_then(|text| text.parse::<U64>().ok()).map_or(0, |number| number.to())
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or("?")
-}
-
 /// Formats the status for display. `now` is in Unix seconds.
-fn describe(status: &Value, now: u64) -> String {
-    if status["snapshot"].is_object() {
-        return describe_snapshot_sync(status);
-    }
-    let age = now.saturating_sub(quantity(&status["timestamp"]));
+fn describe(status: &NodeStatus, proposals: &[OpenProposal], now: u64) -> String {
     let mut lines = vec![
-        ("node", text(&status["clientVersion"]).to_owned()),
-        ("chain", format!("{}, genesis {}", quantity(&status["chainId"]), text(&status["genesisHash"]))),
-        ("head", format!("block {} ({}), {age} s old", quantity(&status["number"]), text(&status["hash"]))),
-        ("lag", format!("{} blocks behind the best peer", quantity(&status["lag"]))),
+        ("node", status.client_version.clone()),
+        ("chain", format!("{}, genesis {}", status.chain_id, status.genesis_hash)),
     ];
-    let cluster = &status["cluster"];
-    let peers = cluster["peers"].as_array().map(Vec::as_slice).unwrap_or_default();
-    if cluster.is_object() {
-        let role = match cluster["validator"].as_str() {
-            Some(account) => format!("validator {account}, {} blocks missed", cluster["missedBlocks"]),
-            None => text(&cluster["role"]).to_owned(),
-        };
-        let consensus = format!("height {}, round {}, {}", cluster["height"], cluster["round"], text(&cluster["step"]));
-        lines.extend([("role", role), ("consensus", consensus)]);
-        match cluster["signer"].as_str() {
-            Some("disconnected") => {
-                lines.push(("signer", "disconnected: this validator cannot vote until it reconnects".to_owned()))
-            }
-            Some(state) => lines.push(("signer", state.to_owned())),
-            None => {}
-        }
-        if let Some(reason) = cluster["notSigningReason"].as_str() {
-            lines.push(("signing", format!("paused: {reason}")));
-        }
-        let stall = &cluster["stall"];
-        if stall.is_object() {
-            let missing = stall["missing"].as_array().map(Vec::as_slice).unwrap_or_default();
-            let missing: Vec<&str> = missing.iter().map(text).collect();
-            let (active, power) = (&stall["onlinePower"], &stall["power"]);
-            let waited = &stall["waitedSeconds"];
-            lines.push((
-                "stalled",
-                format!("for {waited} s; power {active} of {power} is active, missing: {}", missing.join(", ")),
-            ));
-            lines.push(("next", text(&stall["advice"]).to_owned()));
-        }
-        if let Some(skew) = cluster["clockSkewMs"].as_i64() {
-            lines.push(("clock", format!("{skew} ms off from the last proposer with excessive skew")));
-        }
-        lines.push(("peer id", text(&cluster["peerId"]).to_owned()));
-    } else {
-        lines.push(("network", "none".to_owned()));
+    if let Some(snapshot) = status.snapshot {
+        lines.push(("snapshot", describe_snapshot(snapshot)));
+        return align(&lines);
     }
-    let mut out = String::new();
+    let age = match &status.chain_time_ahead {
+        Some(ahead) => format!("{} s in the future", ahead.seconds),
+        None => format!("{} s old", now.saturating_sub(status.timestamp.to())),
+    };
+    lines.push(("head", format!("block {} ({}), {age}", status.number, status.hash)));
+    lines.push(("lag", format!("{} blocks behind the best peer", status.lag)));
+    if let Some(ahead) = &status.chain_time_ahead {
+        lines.push(("time", format!("chain time is {} s ahead of the node's clock", ahead.seconds)));
+        lines.push(("effect", ahead.effect.to_string()));
+    }
+    let cluster = status.cluster.as_ref();
+    match cluster {
+        Some(cluster) => lines.extend(cluster_lines(cluster)),
+        None => lines.push(("network", "none".to_owned())),
+    }
+    let mut out = align(&lines);
+    let power: u64 = status.members.iter().map(|member| member.power).sum();
     // Writing to a string cannot fail.
-    for (name, value) in lines {
-        let _ = writeln!(out, "{name:<11}{value}");
-    }
-    let members = status["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let power: u64 = members.iter().filter_map(|member| member["power"].as_u64()).sum();
-    let _ = writeln!(out, "validators {}, total power {power}; a quorum is more than two thirds", status["validators"]);
-    for member in members {
+    let _ = writeln!(out, "validators {}, total power {power}; a quorum is more than two thirds", status.validators);
+    for member in &status.members {
         let _ = writeln!(out, "  {}", describe_member(member, cluster));
     }
-    let proposals = status["proposals"].as_array().map(Vec::as_slice).unwrap_or_default();
     if !proposals.is_empty() {
         let _ =
             writeln!(out, "proposals  {} open; run `pervade governance show NUMBER` to see the votes", proposals.len());
     }
-    for proposal in proposals {
-        let _ = writeln!(out, "  {}  {}", quantity(&proposal["number"]), text(&proposal["summary"]));
+    for OpenProposal { number, summary } in proposals {
+        let _ = writeln!(out, "  {number}  {summary}");
     }
+    let peers = cluster.map(|cluster| cluster.peers.as_slice()).unwrap_or_default();
     if !peers.is_empty() {
         let _ = writeln!(out, "peers      {}", peers.len());
     }
     for peer in peers {
-        let ping = peer["pingMs"].as_u64().map(|ms| format!(", {ms} ms")).unwrap_or_default();
-        let _ = writeln!(out, "  {}  block {}{ping}", text(&peer["peerId"]), peer["head"]);
+        let ping = peer.ping_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
+        let _ = writeln!(out, "  {}  block {}{ping}", peer.peer_id, peer.head);
     }
     out
 }
 
-/// Formats the status of a node that is still downloading a snapshot.
-fn describe_snapshot_sync(status: &Value) -> String {
-    let (chain_id, genesis) = (quantity(&status["chainId"]), text(&status["genesisHash"]));
-    let number = |field: &str| status["snapshot"][field].as_u64().unwrap_or_default();
-    let (done, pieces, peers) = (number("done"), number("pieces"), number("peers"));
-    let progress = match number("number") {
+/// Formats labels and values as two columns.
+fn align(lines: &[(&str, String)]) -> String {
+    let mut out = String::new();
+    for (label, value) in lines {
+        // Writing to a string cannot fail.
+        let _ = writeln!(out, "{label:<11}{value}");
+    }
+    out
+}
+
+/// Returns the labels and values that describe the node's part in consensus.
+fn cluster_lines(cluster: &ClusterStatus) -> Vec<(&'static str, String)> {
+    let role = match cluster.validator {
+        Some(account) => format!("validator {account:#x}, {} blocks missed", cluster.missed_blocks),
+        None => cluster.role.to_string(),
+    };
+    let consensus = format!("height {}, round {}, {}", cluster.height, cluster.round, cluster.step);
+    let mut lines = vec![("role", role), ("consensus", consensus)];
+    match cluster.signer.as_deref() {
+        Some("disconnected") => {
+            lines.push(("signer", "disconnected: this validator cannot vote until it reconnects".to_owned()));
+        }
+        Some(state) => lines.push(("signer", state.to_owned())),
+        None => {}
+    }
+    if let Some(reason) = &cluster.not_signing_reason {
+        lines.push(("signing", format!("paused: {reason}")));
+    }
+    if let Some(stall) = &cluster.stall {
+        let missing: Vec<_> = stall.missing.iter().map(|account| format!("{account:#x}")).collect();
+        let (waited, active, power) = (stall.waited_seconds, stall.online_power, stall.power);
+        lines.push((
+            "stalled",
+            format!("for {waited} s; power {active} of {power} is active, missing: {}", missing.join(", ")),
+        ));
+        lines.push(("next", stall.advice.to_string()));
+    }
+    if let Some(skew) = cluster.clock_skew_ms {
+        lines.push(("clock", format!("{skew} ms off from the last proposer with excessive skew")));
+    }
+    lines.push(("peer id", cluster.peer_id.clone()));
+    lines
+}
+
+/// Formats the progress of a snapshot download.
+fn describe_snapshot(snapshot: JoinStatus) -> String {
+    let JoinStatus { number, pieces, done, peers } = snapshot;
+    match number {
         0 => "waiting for a peer that offers one".to_owned(),
         block => format!("state after block {block}: {done} of {pieces} pieces, from {peers} peers"),
-    };
-    let client = text(&status["clientVersion"]);
-    format!("node       {client}\nchain      {chain_id}, genesis {genesis}\nsnapshot   {progress}\n")
+    }
 }
 
 /// Formats a validator as one line, with its signatures and missed proposals.
-fn describe_member(member: &Value, cluster: &Value) -> String {
-    let number = |field: &str| member[field].as_u64().unwrap_or_default();
-    let (signed, last, missed) = (number("signedBlocks"), number("lastBlocks"), number("missedSlots"));
-    let is_inactive =
-        cluster["stall"]["missing"].as_array().is_some_and(|missing| missing.contains(&member["address"]));
-    let mut notes = vec![format!("power {}", member["power"])];
+fn describe_member(member: &MemberStatus, cluster: Option<&ClusterStatus>) -> String {
+    let (signed, last, missed) = (member.signed_blocks, member.last_blocks, member.missed_slots);
+    let stall = cluster.and_then(|cluster| cluster.stall.as_ref());
+    let is_inactive = stall.is_some_and(|stall| stall.missing.contains(&member.account));
+    let mut notes = vec![format!("power {}", member.power)];
     match (signed, last) {
         _ if is_inactive => notes.push("MISSING: not active in this height".to_owned()),
         (_, 0) => {}
@@ -200,36 +224,54 @@ fn describe_member(member: &Value, cluster: &Value) -> String {
     if missed > 0 {
         notes.push(format!("missed {missed} proposals"));
     }
-    if member["account"] == cluster["validator"] {
+    if cluster.is_some_and(|cluster| cluster.validator == Some(member.account)) {
         notes.push("this node".to_owned());
     }
-    format!("{}  {}", text(&member["account"]), notes.join(", "))
+    format!("{:#x}  {}", member.account, notes.join(", "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloy_primitives::{Address, B256};
+    use pervade_rpc_types::{ChainTimeAhead, PeerStatus, StallStatus};
+
+    fn parse(status: Value) -> NodeStatus {
+        serde_json::from_value(status).unwrap()
+    }
+
+    fn member(account: u8, address: u8, power: u64, signed_blocks: u64, missed_slots: u64) -> MemberStatus {
+        let (account, address) = (Address::repeat_byte(account), Address::repeat_byte(address));
+        MemberStatus { account, address, power, signed_blocks, last_blocks: 32, last_seen_block: 0, missed_slots }
+    }
 
     #[test]
     fn formats_validator_status() {
-        let status = json!({
-            "clientVersion": "pervade/v1", "chainId": "0x539", "genesisHash": "0xaa", "number": "0x10", "hash": "0xbb",
+        let status = parse(json!({
+            "clientVersion": "pervade/v1", "chainId": "0x539", "genesisHash": B256::repeat_byte(0xaa),
+            "number": "0x10", "hash": B256::repeat_byte(0xbb),
             "timestamp": "0x64", "highest": "0x12", "lag": "0x2", "validators": 4,
             "members": [
-                {"account": "0xcc", "address": "0x1c", "power": 1, "signedBlocks": 30, "lastBlocks": 32, "missedSlots": 0},
-                {"account": "0xdd", "address": "0x1d", "power": 2, "signedBlocks": 0, "lastBlocks": 32, "missedSlots": 5},
-                {"account": "0xee", "address": "0x1a", "power": 1, "signedBlocks": 9, "lastBlocks": 32, "missedSlots": 0},
-                {"account": "0xff", "address": "0x1f", "power": 1, "signedBlocks": 0, "lastBlocks": 32, "missedSlots": 0},
+                member(0xcc, 0x1c, 1, 30, 0), member(0xdd, 0x1d, 2, 0, 5),
+                member(0xee, 0x1a, 1, 9, 0), member(0xff, 0x1f, 1, 0, 0),
             ],
-            "proposals": [{"number": "0x3", "summary": "gasLimit becomes 60,000,000 gas"}],
             "cluster": {
-                "role": "validator", "validator": "0xcc", "missedBlocks": 3, "height": 17, "round": 1, "step": "prevote",
+                "role": "validator", "validator": Address::repeat_byte(0xcc), "missedBlocks": 3,
+                "height": 17, "round": 1, "step": "prevote",
                 "peerId": "12D3", "clockSkewMs": -700, "signer": "disconnected",
-                "stall": {"waitedSeconds": 40, "onlinePower": 2, "power": 4, "missing": ["0x1a", "0x1b"], "advice": "start them"},
-                "peers": [{"peerId": "12D4", "head": 18, "pingMs": 5}]
+                "stall": {
+                    "height": 17, "waitedSeconds": 40, "onlinePower": 2, "power": 4,
+                    "missing": [Address::repeat_byte(0xee), Address::repeat_byte(0x1b)], "advice": "start them"
+                },
+                "peers": [{"peerId": "12D4", "agent": "pervade/v1", "head": 18, "score": 0, "pingMs": 5}]
             }
-        });
-        let text = describe(&status, 107);
+        }));
+        let proposal = OpenProposal { number: U256::from(3), summary: "gasLimit becomes 60,000,000 gas".to_owned() };
+        let mut text = describe(&status, &[proposal], 107);
+        // Abbreviate each hash and address to its repeated byte.
+        for byte in ["aa", "bb", "cc", "dd", "ee", "ff", "1b"] {
+            text = text.replace(&byte.repeat(32), byte).replace(&byte.repeat(20), byte);
+        }
         for line in [
             "chain      1337, genesis 0xaa",
             "head       block 16 (0xbb), 7 s old",
@@ -237,7 +279,7 @@ mod tests {
             "role       validator 0xcc, 3 blocks missed",
             "consensus  height 17, round 1, prevote",
             "signer     disconnected: this validator cannot vote until it reconnects",
-            "stalled    for 40 s; power 2 of 4 is active, missing: 0x1a, 0x1b",
+            "stalled    for 40 s; power 2 of 4 is active, missing: 0xee, 0x1b",
             "next       start them",
             "  0xff  power 1, signed 0 of the last 32 blocks",
             "validators 4, total power 5; a quorum is more than two thirds",
@@ -253,10 +295,19 @@ mod tests {
     }
 
     #[test]
+    fn reports_chain_time_that_is_ahead() {
+        let ahead = ChainTimeAhead::measure(86_500, 100);
+        let text = describe(&parse(json!({ "timestamp": "0x151e4", "chainTimeAhead": ahead })), &[], 100);
+        for part in ["86400 s in the future", "chain time is 86400 s ahead", "block time stands still"] {
+            assert!(text.contains(part), "{part} is missing from\n{text}");
+        }
+    }
+
+    #[test]
     fn formats_snapshot_progress() {
         let status = |number, pieces| {
             let snapshot = json!({ "number": number, "pieces": pieces, "done": 3, "peers": 2 });
-            describe(&json!({ "chainId": "0x539", "genesisHash": "0xaa", "snapshot": snapshot }), 0)
+            describe(&parse(json!({ "chainId": "0x539", "snapshot": snapshot })), &[], 0)
         };
         assert!(status(256, 7).contains("snapshot   state after block 256: 3 of 7 pieces, from 2 peers\n"));
         assert!(status(0, 0).contains("waiting for a peer"));
@@ -265,21 +316,22 @@ mod tests {
     #[test]
     fn node_is_ready_when_connected_synced_and_signing() {
         let reason_for = |validators, lag, cluster| {
-            not_ready_reason(&json!({ "validators": validators, "lag": lag, "cluster": cluster }))
+            not_ready_reason(&parse(json!({ "validators": validators, "lag": lag, "cluster": cluster })))
         };
-        assert_eq!(reason_for(4, "0x0", json!({ "peers": [{}] })), None);
+        let (peer, stall) = (PeerStatus::default(), StallStatus::default());
+        assert_eq!(reason_for(4, "0x0", json!({ "peers": [peer] })), None);
         assert_eq!(reason_for(1, "0x0", json!({ "peers": [], "role": "validator" })), None);
         assert_eq!(reason_for(1, "0x0", json!({ "peers": [], "role": "follower" })), Some("it has no peers"));
-        assert_eq!(reason_for(4, "0x1", json!({ "peers": [{}] })), Some("it is behind its peers"));
-        assert_eq!(reason_for(4, "0x0", json!({ "peers": [{}], "stall": {} })), Some("consensus is stalled"));
+        assert_eq!(reason_for(4, "0x1", json!({ "peers": [peer] })), Some("it is behind its peers"));
+        assert_eq!(reason_for(4, "0x0", json!({ "peers": [peer], "stall": stall })), Some("consensus is stalled"));
         assert_eq!(
-            reason_for(4, "0x0", json!({ "peers": [{}], "notSigningReason": "a new record" })),
+            reason_for(4, "0x0", json!({ "peers": [peer], "notSigningReason": "a new record" })),
             Some("it is not signing")
         );
     }
 
     #[test]
     fn formats_node_without_network() {
-        assert!(describe(&json!({ "number": "0x0" }), 0).contains("network    none"));
+        assert!(describe(&parse(json!({ "number": "0x0" })), &[], 0).contains("network    none"));
     }
 }

@@ -30,8 +30,8 @@ pub struct InitArgs {
     /// Output directory, which must not contain a network yet
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order [default: all on
-    /// this machine, on consecutive ports]
+    /// Host name or IP address at which peers reach a validator; repeat for each validator, in order. Such a network is
+    /// closed and needs --chain-id [default: all on this machine, on consecutive ports]
     #[arg(long = "host", value_name = "HOST")]
     pub hosts: Vec<String>,
     /// The parameters of the network.
@@ -48,7 +48,7 @@ pub struct NetworkArgs {
     /// Number of validators
     #[arg(long, value_name = "N", default_value_t = 4)]
     pub validators: usize,
-    /// Chain ID (EIP-155) of a new network
+    /// Chain ID (EIP-155) of a new network. The default is only for networks on one machine
     #[arg(long, value_name = "ID", default_value_t = params::DEV_CHAIN_ID)]
     pub chain_id: u64,
     /// Minimum time between blocks with transactions in a new network, in milliseconds
@@ -76,6 +76,7 @@ impl NetworkArgs {
             gas_limit: self.gas_limit,
             balance_ether: BALANCE_ETHER,
             public_accounts: hosts.is_empty(),
+            closed: !hosts.is_empty(),
             hosts,
             port: self.port,
             http_port,
@@ -91,6 +92,14 @@ impl NetworkArgs {
 /// written.
 pub fn run(command: TestnetCommand) -> Result<(), NodeError> {
     let TestnetCommand::Init(args) = command;
+    if !args.hosts.is_empty() && args.network.chain_id == params::DEV_CHAIN_ID {
+        let reason = format!(
+            "a network with --host needs a chain ID of its own. Every development network uses {}, so transactions \
+             signed for one of them could be replayed on it",
+            params::DEV_CHAIN_ID
+        );
+        return Err(NodeError::Setting { setting: "chain-id", reason });
+    }
     let plan = args.network.plan(args.hosts, args.http_port);
     let testnet = Testnet::create(&args.dir, &plan, unix_time())?;
     println!("chain id   {}", testnet.spec.chain_id());

@@ -25,8 +25,14 @@ const PAGES_MAX: usize = 1_024;
 /// Arguments of `pervade verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// JSON-RPC URL of the node
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
     /// Genesis file of the chain, used as the root of trust
     #[arg(long, value_name = "FILE")]

@@ -96,7 +96,7 @@ impl Testnet {
             let password = hex::encode(random_bytes::<PASSWORD_BYTES>());
             write_new(&node_dir.join(PASSWORD_FILE), format!("{password}\n").as_bytes(), 0o600)?;
             write_keystore(&node_dir.join(KEYSTORE_FILE), signer, &password)?;
-            write_new(&node_dir.join(CONFIG_FILE), node_toml(&plan.endpoints(index), &others).as_bytes(), 0o644)?;
+            write_new(&node_dir.join(CONFIG_FILE), node_toml(&plan.endpoints(index), &others, plan).as_bytes(), 0o644)?;
             write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
             write_new(&node_dir.join("pervade.service"), SYSTEMD_UNIT.as_bytes(), 0o644)?;
             dirs.push(ValidatorDir { dir: node_dir, account: signer.address() });

@@ -21,6 +21,8 @@ pub struct TestnetPlan {
     /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
     /// networks.
     pub public_accounts: bool,
+    /// Whether the validators accept only their configured peers.
+    pub closed: bool,
     /// The host name or IP address of each validator. If empty, all validators run on this machine on consecutive
     /// ports.
     pub hosts: Vec<String>,
@@ -122,9 +124,10 @@ pub(crate) fn multiaddress(host: &str, port: u16, peer_id: &str) -> String {
 }
 
 /// Renders a node's configuration file.
-pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String]) -> String {
+pub(super) fn node_toml(endpoints: &NodeEndpoints, trusted_peers: &[String], plan: &TestnetPlan) -> String {
     let peers: String = trusted_peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
     let NodeEndpoints { addr, port, http_port, metrics_port, .. } = endpoints;
+    let closed = plan.closed;
     format!(
         "# Settings of one validator. Paths are relative to this directory, so start the node here with
 # `pervade node --config node.toml`.
@@ -142,12 +145,16 @@ port = {port}
 nodekey = \"{NODE_KEY_FILE}\"
 trusted-peers = [
 {peers}]
+# A closed node accepts only its trusted peers and the peer IDs in allowed-peers, such as those of followers.
+closed = {closed}
+allowed-peers = [
+]
 
 [validator]
 key = \"{KEYSTORE_FILE}\"
 
-# JSON-RPC for local clients only. To expose it, put a TLS proxy in front of it and remove debug, trace and ots, which
-# re-execute blocks.
+# JSON-RPC for local clients only. To expose it, set `auth`, `keys` and `tls-cert` in [rpc], and give the debug role,
+# which re-executes blocks, only to operators.
 [http]
 addr = \"127.0.0.1\"
 port = {http_port}

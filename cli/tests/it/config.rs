@@ -100,6 +100,9 @@ fn errors_name_the_invalid_setting() {
         ("", &["--dev", "--rpc.gascap", "0"], "rpc.gascap"),
         ("", &["--dev", "--rpc.evmtimeout", "0"], "rpc.evmtimeout"),
         ("", &["--datadir", "d", "--validator.signer-cert", "a.pem"], "--validator.signer:"),
+        ("", &["--dev", "--rpc.auth"], "--rpc.keys"),
+        ("", &["--dev", "--allowed-peers", "x"], "--closed"),
+        ("", &["--dev", "--closed", "--allowed-peers", "x"], "not a peer ID"),
         ("", &["--dev", "--http.port", "65536"], "http.port"),
         ("", &["--dev", "--gcmode", "some"], "gcmode"),
     ];

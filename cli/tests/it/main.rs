@@ -1,6 +1,7 @@
 //! Integration tests of the `pervade` binary and its commands. They share one binary to save link time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod access;
 mod config;
 mod dev_node;
 mod import;

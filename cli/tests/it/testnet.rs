@@ -23,6 +23,7 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         gas_limit: 200_000_000,
         balance_ether: 7,
         public_accounts: hosts.is_empty(),
+        closed: !hosts.is_empty(),
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
         port: 30_303,
         http_port: 8545,
@@ -134,6 +135,23 @@ fn init_prints_summary_and_writes_files() {
 }
 
 #[test]
+fn network_on_real_hosts_is_closed_and_needs_its_own_chain_id() {
+    let dir = tempfile::tempdir().unwrap();
+    let init = |more: &[&str]| run(dir.path(), &[&["testnet", "init", "--validators", "1"][..], more].concat());
+    let is_closed = |name: &str| {
+        let file = dir.path().join(name).join("node0/node.toml");
+        NodeOptions::default().resolve(Some(&file)).unwrap().network.closed
+    };
+    let hosted = ["--dir", "hosted", "--host", "a.example.org"];
+    for chain_id in [&[][..], &["--chain-id", "1337"]] {
+        let printed = String::from_utf8(init(&[&hosted[..], chain_id].concat()).stderr).unwrap();
+        assert!(printed.contains("--chain-id") && !dir.path().join("hosted").exists(), "{printed}");
+    }
+    assert!(init(&[&hosted[..], &["--chain-id", "4242"]].concat()).status.success() && is_closed("hosted"));
+    assert!(init(&["--dir", "local"]).status.success() && !is_closed("local"));
+}
+
+#[test]
 fn rejects_invalid_hosts_and_ports() {
     let dir = tempfile::tempdir().unwrap();
     let cases: [(&[&str], &str); 5] = [
@@ -144,7 +162,8 @@ fn rejects_invalid_hosts_and_ports() {
         (&["--http.port", "64534"], "--http.port: leaves too few ports"),
     ];
     for (arguments, reason) in cases {
-        let rejected = run(dir.path(), &[&["testnet", "init", "--dir", "network"][..], arguments].concat());
+        let rejected =
+            run(dir.path(), &[&["testnet", "init", "--dir", "network", "--chain-id", "99"][..], arguments].concat());
         let printed = String::from_utf8(rejected.stderr).unwrap();
         assert!(rejected.status.code() == Some(1) && printed.contains(reason), "{arguments:?}: {printed}");
         assert!(!dir.path().join("network").exists(), "{arguments:?}");

@@ -4,7 +4,8 @@
 //!
 //! - *Timestamp*: the timestamp must not be before the parent's, and must lie in a window around the local time at
 //!   which the body was complete. If the parent's timestamp is ahead of that window because clocks were wrong, the
-//!   block must reuse it. This keeps the chain from halting until that time arrives.
+//!   block must reuse it. This keeps the chain from halting until that time arrives. The window
+//!   extends further into the past as the propose timeout grows, so that it never rejects a slow block forever.
 //! - *Beneficiary*: if the chain pays fees to the proposer, the block must pay a validator that offered it as its own,
 //!   by signing its parts header or by proposing it without a polka round. Re-proposing a block earns nothing.
 //!
@@ -15,6 +16,7 @@ use super::{
     Machine,
     height::{BodyState, CandidateBlock, HeightPhase, HeightState},
     seen::Novelty,
+    stopwatch::Execution,
 };
 use crate::{
     action::{Action, BlockSource, Verdict},
@@ -40,10 +42,10 @@ const PART_ROUNDS_AHEAD_MAX: u32 = 2;
 impl Machine {
     /// Proposes a block that the driver has built.
     pub(super) fn on_built(&mut self, number: u64, round: u32, block_hash: B256, bytes: Bytes) {
-        let Some(height) = self.height.as_mut() else { return };
+        let Some(height) = self.height.as_mut().filter(|height| height.number == number) else { return };
+        height.on_executed(Execution::Build { round }, self.now.monotonic_ms);
         let fits = (1..=params::BLOCK_BODY_BYTES_MAX).contains(&bytes.len()) && block_hash != B256::ZERO;
-        let is_due =
-            height.number == number && height.phase == HeightPhase::Running && height.core.round() == Some(round);
+        let is_due = height.phase == HeightPhase::Running && height.core.round() == Some(round);
         if !is_due || !fits {
             return;
         }
@@ -120,6 +122,7 @@ impl Machine {
         };
         height.bodies.insert(head.block_hash, body);
         let (number, block_hash) = (height.number, head.block_hash);
+        height.stopwatch.start(Execution::Validate { block_hash }, self.now.monotonic_ms);
         self.actions.push(Action::Validate { height: number, block_hash, body: bytes, source: BlockSource::Proposal });
     }
 
@@ -145,6 +148,7 @@ impl Machine {
         if height.number != number || height.phase == HeightPhase::Decided {
             return;
         }
+        height.on_executed(Execution::Validate { block_hash }, self.now.monotonic_ms);
         if height.syncing.as_ref().is_some_and(|fetched| fetched.block.certificate.block_hash == block_hash) {
             return self.on_synced_validated(verdict);
         }
@@ -187,12 +191,13 @@ impl Machine {
         // Only the proposal shows whether a block is fresh or re-proposed, and it may arrive after the parts.
         let is_fresh = height.seen.has_proposal_for(block_hash) && !height.reproposed.contains(&block_hash);
         let parent_timestamp_s = height.parent_timestamp_s;
+        let age_ms_max = height.timeouts.proposal_age_ms();
         let Some(body) = height.bodies.get_mut(&block_hash) else { return };
         let (is_valid, objection) = match (body.state, body.complete_unix_ms) {
             (BodyState::Validating, _) => return,
             (BodyState::Invalid, _) => (false, None),
             (BodyState::Valid { timestamp_s, paid }, Some(local_ms)) if !has_polka => {
-                let objection = body.objection(timestamp_s, local_ms, paid, parent_timestamp_s);
+                let objection = body.objection(timestamp_s, local_ms, age_ms_max, paid, parent_timestamp_s);
                 (objection.is_none() && timestamp_s >= parent_timestamp_s, objection)
             }
             (BodyState::Valid { .. }, _) => (true, None),
@@ -211,10 +216,13 @@ impl Machine {
         let proposer = height.core.proposer(round);
         let waited_ms = height.started_ms.map_or(0, |started_ms| self.now.monotonic_ms.saturating_sub(started_ms));
         match objection {
-            Some(Objection::Clock { offset_ms }) => self.notice(match late_by(offset_ms, waited_ms) {
-                Some(late_ms) => Notice::LateProposal { height: number, proposer, late_ms },
-                None => Notice::ClockSkew { height: number, proposer, offset_ms },
-            }),
+            Some(Objection::Clock { offset_ms }) => match late_by(offset_ms, waited_ms) {
+                Some(late_ms) => {
+                    height.timeouts.on_slow_round(height.core.round().unwrap_or(0));
+                    self.notice(Notice::LateProposal { height: number, proposer, late_ms });
+                }
+                None => self.notice(Notice::ClockSkew { height: number, proposer, offset_ms }),
+            },
             Some(Objection::Beneficiary) => self.notice(Notice::WrongBeneficiary { height: number, round, block_hash }),
             None => {}
         }
@@ -291,22 +299,23 @@ impl CandidateBlock {
         &self,
         timestamp_s: u64,
         local_ms: u64,
+        age_ms_max: u64,
         paid: Option<Address>,
         parent_timestamp_s: u64,
     ) -> Option<Objection> {
         if paid.is_some_and(|account| !self.offered_by.contains(&account)) {
             return Some(Objection::Beneficiary);
         }
-        let offset_ms = offset_outside_window(timestamp_s, local_ms)?;
+        let offset_ms = offset_outside_window(timestamp_s, local_ms, age_ms_max)?;
         let is_earliest = offset_ms > 0 && timestamp_s == parent_timestamp_s;
         (!is_earliest).then_some(Objection::Clock { offset_ms })
     }
 }
 
 /// Returns the timestamp's offset from the local time, in milliseconds, if it is outside the allowed window.
-pub(super) fn offset_outside_window(timestamp_s: u64, local_ms: u64) -> Option<i64> {
+pub(super) fn offset_outside_window(timestamp_s: u64, local_ms: u64, age_ms_max: u64) -> Option<i64> {
     let timestamp_ms = timestamp_s.saturating_mul(1000);
-    let earliest_ms = local_ms.saturating_sub(params::PROPOSAL_AGE_MS_MAX);
+    let earliest_ms = local_ms.saturating_sub(age_ms_max);
     let latest_ms = local_ms.saturating_add(params::PROPOSAL_AHEAD_MS_MAX);
     if (earliest_ms..=latest_ms).contains(&timestamp_ms) {
         return None;

@@ -1,20 +1,13 @@
 //! Feeds inputs to the Tendermint core and executes its outputs.
-use super::{
-    Machine,
-    height::{HeightPhase, HeightState},
-    timers::Timer,
-};
+use super::{Machine, height::HeightPhase, stopwatch::Execution, timers::Timer};
 use crate::{
     action::Action,
     core::{CoreInput, CoreOutput, EffectHandler, OutgoingMessage},
     gossip::GossipMessage,
-    notice::{Notice, SigningDisabledReason, Step},
+    notice::{Notice, RoundStep, SigningDisabledReason},
     sign_state::SignedStep,
     signing::VoteKind,
-    timing::{
-        MISSED_SLOTS_OFFLINE, NIL_ROUND_MS_MAX, NIL_ROUND_STEP_MS, REBROADCAST_JITTER_MS, rebroadcast_ms,
-        step_timeout_ms,
-    },
+    timing::{MISSED_SLOTS_OFFLINE, NIL_ROUND_MS_MAX, NIL_ROUND_STEP_MS, REBROADCAST_JITTER_MS, rebroadcast_ms},
     wal::{WalEntry, timeout_step},
 };
 use alloy_primitives::Address;
@@ -92,37 +85,37 @@ impl Machine {
 
     /// Asks the driver to build a block for this round.
     pub(super) fn request_block(&mut self, round: u32) {
-        let Some(height) = &self.height else { return };
-        let budget_ms = step_timeout_ms(Step::Propose, round, false);
+        let Some(height) = &mut self.height else { return };
+        height.stopwatch.start(Execution::Build { round }, self.now.monotonic_ms);
+        let budget_ms = height.timeouts.step_ms(RoundStep::Propose, false);
         self.actions.push(Action::Build { height: height.number, round, budget_ms });
     }
 
     fn schedule_timeout(&mut self, timeout: &Timeout) {
-        let Some(timer) = round_timer(timeout) else { return };
+        let (Some(timer), Some(height)) = (round_timer(timeout), &self.height) else { return };
         let step_timeout_ms = match timer {
             Timer::Timeout { step, round } => {
-                let proposer = self.height.as_ref().map(|height| height.core.proposer(round)).unwrap_or_default();
-                let missed = self.missed.get(&proposer).copied().unwrap_or(0);
-                let is_over = |height: &HeightState| height.core.has_nil_precommits(round);
+                let missed = self.missed.get(&height.core.proposer(round)).copied().unwrap_or(0);
                 // A quorum precommitted nil, so this round cannot decide and the full timeout is unnecessary. A short
                 // backoff keeps repeatedly rejected proposals from flooding the WAL and the network.
-                if step == Step::Precommit && self.height.as_ref().is_some_and(is_over) {
+                if step == RoundStep::Precommit && height.core.has_nil_precommits(round) {
                     NIL_ROUND_STEP_MS.saturating_mul(round.into()).min(NIL_ROUND_MS_MAX)
                 } else {
-                    step_timeout_ms(step, round, missed >= MISSED_SLOTS_OFFLINE)
+                    height.timeouts.step_ms(step, missed >= MISSED_SLOTS_OFFLINE)
                 }
             }
-            _ => {
-                let rebroadcasts = self.height.as_ref().map_or(0, |height| height.rebroadcasts);
-                rebroadcast_ms(rebroadcasts).saturating_add(self.random.below(REBROADCAST_JITTER_MS))
-            }
+            _ => rebroadcast_ms(height.rebroadcasts).saturating_add(self.random.below(REBROADCAST_JITTER_MS)),
         };
         self.timers.set(timer, self.now.monotonic_ms.saturating_add(step_timeout_ms));
     }
 
     /// Handles the expiry of a step timeout.
-    pub(super) fn on_timeout(&mut self, step: Step, round: u32) {
-        let Some(height) = self.height.as_ref().filter(|height| height.phase == HeightPhase::Running) else { return };
+    pub(super) fn on_timeout(&mut self, step: RoundStep, round: u32) {
+        let Some(height) = self.height.as_mut().filter(|height| height.phase == HeightPhase::Running) else { return };
+        // After a quorum precommitted nil, the timer is only a backoff, and more time would not have helped.
+        if step != RoundStep::Precommit || !height.core.has_nil_precommits(round) {
+            height.timeouts.on_slow_round(round);
+        }
         let number = height.number;
         self.notice(Notice::Timeout { height: number, round, step });
         let entry = WalEntry::Timeout { step, round };

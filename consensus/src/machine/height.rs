@@ -6,7 +6,13 @@
 //!
 //! Some nodes start earlier because a transaction reached them first. The others follow when they receive the height's
 //! first proposal, or votes from more than a third of the voting power, which must include an honest validator.
-use super::{Machine, seen::SeenMessages, sets, timers::Timer};
+use super::{
+    Machine,
+    seen::SeenMessages,
+    sets,
+    stopwatch::{Execution, Stopwatch},
+    timers::Timer,
+};
 use crate::{
     ValidatorSet,
     action::{Action, Verdict},
@@ -17,7 +23,7 @@ use crate::{
     parts::{Assemblies, PartsHeader},
     sign_state::SignedStep,
     sync::FetchedBlock,
-    timing::{CATCHING_UP_MS, CATCHING_UP_MS_MAX},
+    timing::{CATCHING_UP_MS, CATCHING_UP_MS_MAX, StepTimeouts},
     wal::WalBuffer,
 };
 use alloy_primitives::{Address, B256};
@@ -57,6 +63,8 @@ pub(super) struct HeightState {
     /// Whether the current inputs come from the WAL.
     pub(super) is_replay: bool,
     pub(super) started_ms: Option<u64>,
+    pub(super) timeouts: StepTimeouts,
+    pub(super) stopwatch: Stopwatch,
     /// Verified inputs that arrived before the height started.
     pub(super) queued: Vec<CoreInput>,
     /// The validators that voted at this height before it started locally.
@@ -104,6 +112,11 @@ impl HeightState {
             unsaved,
         };
         (&mut self.core, journal)
+    }
+
+    /// Records that the driver finished an execution, even if its result is no longer needed.
+    pub(super) fn on_executed(&mut self, execution: Execution, now_ms: u64) {
+        self.timeouts.on_executed(self.stopwatch.stop(execution, now_ms));
     }
 }
 
@@ -171,6 +184,8 @@ impl Machine {
             disabled_reason,
             is_replay: false,
             started_ms: None,
+            timeouts: StepTimeouts::default(),
+            stopwatch: Stopwatch::default(),
             queued: Vec::new(),
             early_voters: BTreeSet::new(),
             bodies: BTreeMap::new(),

@@ -10,6 +10,7 @@ mod seen;
 mod signer;
 mod spam;
 mod stall;
+mod stopwatch;
 #[cfg(test)]
 mod tests;
 mod timers;

@@ -7,6 +7,7 @@
 use super::{
     Machine,
     height::{BodyState, CandidateBlock, HeightPhase},
+    stopwatch::Execution,
 };
 use crate::{
     action::{Action, BlockSource},
@@ -53,6 +54,7 @@ impl Machine {
                 };
                 height.bodies.insert(*block_hash, known);
                 let (block_hash, body) = (*block_hash, body.clone());
+                height.stopwatch.start(Execution::Validate { block_hash }, self.now.monotonic_ms);
                 self.actions.push(Action::Validate { height: number, block_hash, body, source: BlockSource::Wal });
             }
         }

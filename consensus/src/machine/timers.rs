@@ -1,5 +1,5 @@
 //! The timers of the state machine.
-use crate::notice::Step;
+use crate::notice::RoundStep;
 use std::collections::BTreeMap;
 
 /// The identity of a timer. Each value has at most one deadline.
@@ -8,7 +8,7 @@ pub(super) enum Timer {
     /// Starts the height.
     Start,
     /// Times out a step of a round.
-    Timeout { step: Step, round: u32 },
+    Timeout { step: RoundStep, round: u32 },
     /// Rebroadcasts this node's votes.
     Rebroadcast { round: u32 },
     /// Wakes up block sync.

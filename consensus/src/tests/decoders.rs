@@ -3,7 +3,7 @@ use super::{CHAIN, address, certificate, signer, vote};
 use crate::{
     CommitCertificate, CommitSignature, DecidedBlock, Equivocation, SignedProposal, Signer, VoteKind,
     gossip::{GossipMessage, Polka, RoundProof, RoundProofKind},
-    notice::Step,
+    notice::RoundStep,
     parts::PartsHeader,
     sync::{SyncRequest, SyncResponse},
     wal::{BlockValidity, WalEntry},
@@ -84,7 +84,7 @@ fn entries() -> Vec<WalEntry> {
         WalEntry::Vote(vote(0, VoteKind::Prevote, 5, 1, HASH)),
         WalEntry::Proposal(proposal(None)),
         WalEntry::Validity(validity),
-        WalEntry::Timeout { step: Step::Precommit, round: 9 },
+        WalEntry::Timeout { step: RoundStep::Precommit, round: 9 },
         WalEntry::Body { block_hash: HASH, body: Bytes::from_static(b"a block") },
     ]
 }

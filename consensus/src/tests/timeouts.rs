@@ -1,32 +1,55 @@
 //! Tests for step timeouts and rebroadcast intervals.
 use crate::{
-    notice::Step,
-    timing::{
-        PROPOSE_MS, PROPOSE_MS_MAX, PROPOSE_OFFLINE_MS, REBROADCAST_MS, REBROADCAST_MS_MAX, VOTES_MS, VOTES_MS_MAX,
-        rebroadcast_ms, step_timeout_ms,
-    },
+    notice::RoundStep,
+    timing::{PROPOSE_MS, PROPOSE_OFFLINE_MS, REBROADCAST_MS, REBROADCAST_MS_MAX, StepTimeouts, rebroadcast_ms},
 };
+use pervade_chainspec::params::PROPOSAL_AGE_MS_MAX;
+
+fn after(slow_rounds: u32, execution_ms: u64) -> StepTimeouts {
+    let mut timeouts = StepTimeouts::default();
+    timeouts.on_executed(execution_ms);
+    (0..slow_rounds).for_each(|round| timeouts.on_slow_round(round));
+    timeouts
+}
 
 #[test]
-fn timeouts_grow_with_round_up_to_cap() {
-    for (step, first, longest) in [
-        (Step::Propose, PROPOSE_MS, PROPOSE_MS_MAX),
-        (Step::Prevote, VOTES_MS, VOTES_MS_MAX),
-        (Step::Precommit, VOTES_MS, VOTES_MS_MAX),
-    ] {
-        assert_eq!(step_timeout_ms(step, 0, false), first);
-        let timeouts: Vec<_> = (0..50).map(|round| step_timeout_ms(step, round, false)).collect();
-        assert!(timeouts.is_sorted() && timeouts[1] > first, "{timeouts:?}");
-        assert_eq!((timeouts[49], step_timeout_ms(step, u32::MAX, false)), (longest, longest));
+fn timeouts_and_proposal_age_grow_without_cap() {
+    let all = |timeouts: StepTimeouts| {
+        let steps =
+            [RoundStep::Propose, RoundStep::Prevote, RoundStep::Precommit].map(|step| timeouts.step_ms(step, false));
+        (steps, timeouts.proposal_age_ms())
+    };
+    assert_eq!(all(after(0, 0)), ([1_000, 400, 400], PROPOSAL_AGE_MS_MAX));
+    assert_eq!(all(after(1, 0)), ([1_500, 600, 600], PROPOSAL_AGE_MS_MAX + 500));
+    assert_eq!(all(after(10_000, 0)), ([5_001_000, 2_000_400, 2_000_400], PROPOSAL_AGE_MS_MAX + 5_000_000));
+}
+
+#[test]
+fn slow_round_counts_once_whatever_its_number() {
+    let mut timeouts = StepTimeouts::default();
+    for round in [3_600, 3_600, 7] {
+        timeouts.on_slow_round(round);
     }
+    assert_eq!(timeouts.step_ms(RoundStep::Propose, false), 1_500);
+}
+
+#[test]
+fn propose_timeout_doubles_until_it_fits_measured_execution() {
+    let timeouts = [0, 1, 2, 3, 4, 5, 6, 100].map(|rounds| after(rounds, 10_000).step_ms(RoundStep::Propose, false));
+    assert_eq!(timeouts, [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000, 51_000]);
+    assert_eq!(
+        after(0, u64::MAX).step_ms(RoundStep::Propose, false),
+        PROPOSE_MS,
+        "a suspended host must not wait longer"
+    );
 }
 
 #[test]
 fn offline_proposer_shortens_only_propose_timeout() {
-    assert_eq!(step_timeout_ms(Step::Propose, 0, true), PROPOSE_OFFLINE_MS);
-    for round in 0..10 {
-        assert!(step_timeout_ms(Step::Propose, round, true) <= step_timeout_ms(Step::Propose, round, false));
-        assert_eq!(step_timeout_ms(Step::Prevote, round, true), step_timeout_ms(Step::Prevote, round, false));
+    assert_eq!(after(0, 0).step_ms(RoundStep::Propose, true), PROPOSE_OFFLINE_MS);
+    for timeouts in (0..10).map(|rounds| after(rounds, 0)) {
+        assert!(timeouts.step_ms(RoundStep::Propose, true) < timeouts.step_ms(RoundStep::Propose, false));
+        assert_eq!(timeouts.step_ms(RoundStep::Prevote, true), timeouts.step_ms(RoundStep::Prevote, false));
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{
     error::ConsensusError,
     gossip::Polka,
     message::{SignedProposal, SignedVote, check_round, decode_exact},
-    notice::Step,
+    notice::RoundStep,
 };
 use alloy_primitives::{Address, B256};
 use alloy_rlp::{Encodable, RlpDecodable, RlpEncodable};
@@ -30,7 +30,7 @@ pub(crate) enum WalEntry {
     Proposal(SignedProposal),
     Polka(Polka),
     Validity(BlockValidity),
-    Timeout { step: Step, round: u32 },
+    Timeout { step: RoundStep, round: u32 },
     Body { block_hash: B256, body: Bytes },
 }
 
@@ -90,9 +90,9 @@ impl WalEntry {
             Self::Timeout { step, round } => {
                 bytes.push(5);
                 let step = match step {
-                    Step::Propose => 1,
-                    Step::Prevote => 2,
-                    Step::Precommit => 3,
+                    RoundStep::Propose => 1,
+                    RoundStep::Prevote => 2,
+                    RoundStep::Precommit => 3,
                 };
                 TimeoutFields { step, round: *round }.encode(&mut bytes);
             }
@@ -128,9 +128,9 @@ impl WalEntry {
                 let TimeoutFields { step, round } = decode_exact(rest, "WAL timeout")?;
                 check_round(round).map_err(|_| malformed("round exceeds the limit"))?;
                 let step = match step {
-                    1 => Step::Propose,
-                    2 => Step::Prevote,
-                    3 => Step::Precommit,
+                    1 => RoundStep::Propose,
+                    2 => RoundStep::Prevote,
+                    3 => RoundStep::Precommit,
                     _ => return Err(malformed("unknown step")),
                 };
                 Self::Timeout { step, round }
@@ -176,9 +176,9 @@ impl WalEntry {
             Self::Validity(validity) => validity.input(height),
             Self::Timeout { step, round } => {
                 let kind = match step {
-                    Step::Propose => TimeoutKind::Propose,
-                    Step::Prevote => TimeoutKind::Prevote,
-                    Step::Precommit => TimeoutKind::Precommit,
+                    RoundStep::Propose => TimeoutKind::Propose,
+                    RoundStep::Prevote => TimeoutKind::Prevote,
+                    RoundStep::Precommit => TimeoutKind::Precommit,
                 };
                 Input::TimeoutElapsed(Timeout::new(Round::new(*round), kind))
             }
@@ -203,11 +203,11 @@ impl BlockValidity {
 }
 
 /// Returns the step of a timeout, or `None` for timeouts that are not written to the WAL.
-pub(crate) fn timeout_step(kind: TimeoutKind) -> Option<Step> {
+pub(crate) fn timeout_step(kind: TimeoutKind) -> Option<RoundStep> {
     match kind {
-        TimeoutKind::Propose => Some(Step::Propose),
-        TimeoutKind::Prevote => Some(Step::Prevote),
-        TimeoutKind::Precommit => Some(Step::Precommit),
+        TimeoutKind::Propose => Some(RoundStep::Propose),
+        TimeoutKind::Prevote => Some(RoundStep::Prevote),
+        TimeoutKind::Precommit => Some(RoundStep::Precommit),
         TimeoutKind::Rebroadcast | TimeoutKind::FinalizeHeight(_) => None,
     }
 }

@@ -299,12 +299,23 @@ impl SimulatedCluster {
                 let salt = self.random.next_u64();
                 let beneficiary = self.pays.get(&index).unwrap_or(&index);
                 let beneficiary = self.validators[*beneficiary].account;
-                let (block_hash, body) = self.nodes[index].build(unix_ms, salt, beneficiary, self.options.block_bytes);
-                self.after(5, index, Event::Built { height, round, block_hash, body });
+                let node = &mut self.nodes[index];
+                let wait_ms = node.queue_execution(self.now_ms);
+                let (block_hash, body) = node.build(unix_ms + wait_ms, salt, beneficiary, self.options.block_bytes);
+                self.after(
+                    wait_ms + self.nodes[index].execution_ms,
+                    index,
+                    Event::Built { height, round, block_hash, body },
+                );
             }
             Action::Validate { height, block_hash, body, .. } => {
                 let verdict = self.nodes[index].validate(height, block_hash, &body);
-                self.after(5, index, Event::Validated { height, block_hash, verdict });
+                let wait_ms = self.nodes[index].queue_execution(self.now_ms);
+                self.after(
+                    wait_ms + self.nodes[index].execution_ms,
+                    index,
+                    Event::Validated { height, block_hash, verdict },
+                );
             }
             Action::Decide { certificate, body, .. } => {
                 let height = certificate.height;

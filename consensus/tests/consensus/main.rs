@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod cluster;
 mod deciding;
+mod execution_time;
 mod faults;
 mod node;
 mod pacing;

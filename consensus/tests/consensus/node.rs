@@ -26,6 +26,10 @@ pub struct SimulatedNode {
     /// A counter of starts and stops, used to discard events that were scheduled before a crash.
     pub incarnation: u64,
     pub skew_ms: i64,
+    /// The time that building or validating a block takes, in milliseconds.
+    pub execution_ms: u64,
+    /// The time at which all requested executions are finished.
+    busy_until_ms: u64,
 }
 
 impl SimulatedNode {
@@ -40,6 +44,8 @@ impl SimulatedNode {
             alarm_ms: None,
             incarnation: 0,
             skew_ms: 0,
+            execution_ms: 5,
+            busy_until_ms: 0,
         }
     }
 
@@ -67,7 +73,15 @@ impl SimulatedNode {
         self.incarnation += 1;
     }
 
+    /// Queues the execution of a block behind the earlier ones, and returns the time until it starts.
+    pub fn queue_execution(&mut self, now_ms: u64) -> u64 {
+        let start_ms = self.busy_until_ms.max(now_ms);
+        self.busy_until_ms = start_ms + self.execution_ms;
+        start_ms - now_ms
+    }
+
     pub fn stop(&mut self) {
+        self.busy_until_ms = 0;
         self.machine = None;
         self.files = None;
         self.alarm_ms = None;

@@ -3,7 +3,7 @@ use crate::{
     cluster::{ClusterOptions, SimulatedCluster},
     node::timestamp_of,
 };
-use pervade_consensus::{Notice, Step};
+use pervade_consensus::{Notice, RoundStep};
 use std::collections::BTreeSet;
 
 /// Returns the sorted intervals between consecutive decisions, starting at height `from`.
@@ -136,9 +136,9 @@ fn nil_rounds_back_off() {
     assert!((50..100).contains(&last), "{last} rounds in a minute");
 }
 
-fn missed_proposal((node, notice): &(usize, Notice)) -> Option<(usize, u64, u32, u32)> {
+fn missed_proposal(node: usize, notice: &Notice) -> Option<(usize, u64, u32, u32)> {
     match notice {
-        Notice::MissedProposal { height, round, consecutive, .. } => Some((*node, *height, *round, *consecutive)),
+        Notice::MissedProposal { height, round, consecutive, .. } => Some((node, *height, *round, *consecutive)),
         _ => None,
     }
 }
@@ -148,11 +148,11 @@ fn reports_missed_proposals_of_offline_proposer() {
     let mut cluster = SimulatedCluster::new(ClusterOptions::default());
     cluster.crash(0);
     cluster.run_for(10_000);
-    let missed: Vec<_> = cluster.notices.iter().filter_map(missed_proposal).collect();
+    let missed: Vec<_> = cluster.notices.iter().filter_map(|(node, notice)| missed_proposal(*node, notice)).collect();
     let distinct: BTreeSet<_> = missed.iter().map(|(node, height, round, _)| (node, height, round)).collect();
     assert_eq!(distinct.len(), missed.len(), "each node should count each slot once: {missed:?}");
     assert!(missed.iter().any(|(.., consecutive)| *consecutive >= 2));
     let timeouts =
-        cluster.notices.iter().filter(|(_, notice)| matches!(notice, Notice::Timeout { step: Step::Propose, .. }));
+        cluster.notices.iter().filter(|(_, notice)| matches!(notice, Notice::Timeout { step: RoundStep::Propose, .. }));
     assert!(timeouts.count() > 0);
 }

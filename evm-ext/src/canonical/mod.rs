@@ -27,7 +27,7 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
 use pervade_semantics::{
-    DecodedPayload, Error, Format, Observation, ValueKind, ValueRejected, abi::event_payload, json,
+    DecodedPayload, Error, Format, Observation, TimeSource, ValueKind, ValueRejected, abi::event_payload, json,
 };
 use pervade_storage::{
     BindingChange, BlockObservations, ObservationOrigin, ObservationRecord, Receipt, RecoveredBlock, StorageError,
@@ -122,6 +122,7 @@ pub fn value_json(record: &ObservationRecord) -> String {
         data: record.data.to_vec(),
         unit: record.unit.clone(),
         time_ms: record.time_ms,
+        time_source: TimeSource::ALL.get(usize::from(record.time_source)).copied().unwrap_or(TimeSource::Payload),
     };
     observation.to_value("").get("value").map_or_else(|| "null".to_owned(), json::write)
 }
@@ -347,6 +348,7 @@ fn recorded(log: &Log, position: u32, transaction: u32) -> Option<ObservationRec
         number: observation.number.into_raw(),
         exponent: observation.exponent,
         time_ms: observation.timeMs,
+        time_source: observation.timeSource as u8,
         unit: observation.unit.clone(),
         data: observation.data.clone(),
     })
@@ -373,6 +375,7 @@ fn canonical_record(
         number: observation.number.into_raw(),
         exponent: observation.exponent,
         time_ms: observation.time_ms,
+        time_source: observation.time_source as u8,
         unit: observation.unit,
         data: observation.data.into(),
     }

@@ -5,7 +5,7 @@ use alloy_sol_types::{SolCall, SolEvent, sol};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
-use pervade_semantics::{Error, Format, Mapping, Model};
+use pervade_semantics::{Error, Format, Mapping, SemanticModel};
 use pervade_storage::{
     Block, ObservationOrigin, ObservationRecord, Receipt, RecoveredBlock, StorageError, Transaction,
 };
@@ -49,7 +49,7 @@ impl CanonicalContext for TestContext {
 
 fn context() -> TestContext {
     let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2}]}"#;
-    let model = Model::parse(model).unwrap();
+    let model = SemanticModel::parse(model).unwrap();
     let mut context = TestContext::default();
     let rule = r#""subject":"item","observations":[{"property":"urn:t","value":"temperature","unit":"K"}]"#;
     let events = format!(r#"{{"event":"event Sealed(bytes32 indexed item, int32 temperature)",{rule}}}"#);
@@ -142,6 +142,7 @@ fn decodes_calls_logs_and_observations_in_order() {
             data: Bytes::new(),
             unit: "Cel".into(),
             timeMs: 5,
+            timeSource: ISemantics::TimeSource::Fallback,
         },
         payloadHash: B256::ZERO,
     };
@@ -162,6 +163,7 @@ fn decodes_calls_logs_and_observations_in_order() {
     assert_eq!((first.transaction, first.subject, first.property), (1, BOX, keccak256("urn:t")));
     assert_eq!((first.time_ms, first.unit.as_str(), first.mapping_id), (TIME * 1_000, "Cel", CALLED));
     assert_eq!(block.records.observations[2].time_ms, 5);
+    assert_eq!((first.time_source, block.records.observations[2].time_source), (1, 2));
 }
 
 #[test]

@@ -13,11 +13,24 @@ use revm::{
 const LOG_GAS: u64 = 375;
 
 pub(super) struct JournalHost<'a, R: StateReader> {
-    pub(super) context: &'a mut PervadeContext<R>,
-    pub(super) gas: Gas,
+    context: &'a mut PervadeContext<R>,
+    gas: Gas,
+    /// Whether the transaction itself makes the call, so that no contract can revert it afterward.
+    is_top_level: bool,
+    /// The caller's meter, after the rest of the call has moved to another one.
+    detached_from: Option<Gas>,
 }
 
-impl<R: StateReader> JournalHost<'_, R> {
+impl<'a, R: StateReader> JournalHost<'a, R> {
+    pub(super) fn new(context: &'a mut PervadeContext<R>, gas_limit: u64, is_top_level: bool) -> Self {
+        Self { context, gas: Gas::new(gas_limit), is_top_level, detached_from: None }
+    }
+
+    /// Returns the meter that the caller pays for.
+    pub(super) fn into_gas(self) -> Gas {
+        self.detached_from.unwrap_or(self.gas)
+    }
+
     fn sstore(&mut self, account: Address, slot: U256, value: U256) -> Result<(SStoreResult, bool), StateError> {
         let journal = self.context.journal_mut();
         journal.load_account(account)?;
@@ -42,6 +55,19 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
 
     fn gas_left(&self) -> u64 {
         self.gas.remaining()
+    }
+
+    fn detach_gas(&mut self) -> bool {
+        if self.is_top_level && self.detached_from.is_none() {
+            self.detached_from = Some(std::mem::replace(&mut self.gas, Gas::new(u64::MAX)));
+        }
+        self.is_top_level
+    }
+
+    fn attach_gas(&mut self) -> Result<(), PrecompileError> {
+        let Some(gas) = self.detached_from.take() else { return Ok(()) };
+        let detached = std::mem::replace(&mut self.gas, gas);
+        self.charge(detached.total_gas_spent())
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {

@@ -12,7 +12,7 @@ use pervade_storage::StateReader;
 use revm::{
     context_interface::{Block, ContextTr, LocalContextTr},
     handler::{EthPrecompiles, PrecompileProvider},
-    interpreter::{CallInput, CallInputs, Gas, InstructionResult, InterpreterResult},
+    interpreter::{CallInput, CallInputs, InstructionResult, InterpreterResult},
     primitives::{AddressSet, hardfork::SpecId},
 };
 use std::{fmt, sync::Arc};
@@ -189,9 +189,12 @@ fn run_pervade_precompile<R: StateReader>(
         is_direct: inputs.target_address == inputs.bytecode_address,
         ..precompile_call(chain, address, context, input)
     };
-    let mut host = JournalHost { context, gas: Gas::new(inputs.gas_limit) };
+    // The caller is the sender in nested calls too if the sender has delegated its code (EIP-7702). A system
+    // transaction is addressed to the precompile too, but the calls within it come from contracts.
+    let is_top_level = context.tx.kind.to() == Some(&inputs.bytecode_address) && context.tx.caller == inputs.caller;
+    let mut host = JournalHost::new(context, inputs.gas_limit, is_top_level);
     let outcome = precompile.call(&mut Frame::new(call, &mut host));
-    let mut gas = host.gas;
+    let mut gas = host.into_gas();
     let (result, output) = match outcome {
         Ok(output) => (InstructionResult::Return, output),
         Err(PrecompileError::Revert(revert)) => {
@@ -218,9 +221,9 @@ pub(crate) fn run_as_protocol<R: StateReader, T>(
     body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
 ) -> Result<(T, u64), PrecompileError> {
     let call = precompile_call(chain, address, context, &[]);
-    let mut host = JournalHost { context, gas: Gas::new(gas_limit) };
+    let mut host = JournalHost::new(context, gas_limit, false);
     let value = body(&mut Frame::new(call, &mut host))?;
-    Ok((value, host.gas.total_gas_spent()))
+    Ok((value, host.into_gas().total_gas_spent()))
 }
 
 /// Builds a [`PrecompileCall`] for the current block and transaction.

@@ -4,6 +4,7 @@ use super::state_error;
 use crate::state::{BlockState, StateError};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_chainspec::ChainSpec;
+use pervade_contracts::IPrecompile;
 use pervade_precompiles::{Frame, PrecompileCall, PrecompileError, PrecompileHost};
 use pervade_storage::{StateReader, StorageError};
 use revm::Database;
@@ -33,6 +34,8 @@ pub(crate) struct StepBlock {
     pub(crate) timestamp: u64,
     /// The base fee, in wei per gas.
     pub(crate) base_fee: u64,
+    /// The account that receives the block's fees.
+    pub(crate) beneficiary: Address,
 }
 
 impl StepBlock {
@@ -60,6 +63,7 @@ pub(crate) fn protocol_step<R: StateReader, T>(
         block_number: block.number,
         block_timestamp: block.timestamp,
         base_fee: block.base_fee,
+        beneficiary: block.beneficiary,
         ..PrecompileCall::new(chain, precompile, &[])
     };
     body(&mut Frame::new(call, &mut StateHost::new(state))).map_err(|error| match error {
@@ -75,6 +79,14 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
 
     fn gas_left(&self) -> u64 {
         u64::MAX
+    }
+
+    fn detach_gas(&mut self) -> bool {
+        true
+    }
+
+    fn attach_gas(&mut self) -> Result<(), PrecompileError> {
+        Ok(())
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
@@ -104,8 +116,12 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
         Ok(account.map_or(B256::ZERO, |account| account.code_hash))
     }
 
-    fn transfer(&mut self, _from: Address, _to: Address, _wei: U256) -> Result<(), PrecompileError> {
-        Err(PrecompileError::internal("no transfers outside of transactions"))
+    fn transfer(&mut self, from: Address, to: Address, wei: U256) -> Result<(), PrecompileError> {
+        let left = self.balance(from)?.checked_sub(wei);
+        let left = left.ok_or_else(|| PrecompileError::custom(&IPrecompile::TransferFailed {}))?;
+        self.state.drain_balance(from)?;
+        self.state.add_balance(from, left, true)?;
+        Ok(self.state.add_balance(to, wei, true)?)
     }
 
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {

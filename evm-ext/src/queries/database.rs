@@ -5,7 +5,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::{ChainSpec, params::CONTRACT_DATABASE_ADDRESS};
-use pervade_precompiles::database::{DatabasePage, EntriesPage, entries, page};
+use pervade_precompiles::database::{DatabasePage, EntriesPage, SeriesQuery, entries, page};
 use pervade_storage::{StateReader, StorageError};
 
 /// Returns up to `limit` rows of a table, starting at `cursor` (0 for the first page). The page is empty if the table
@@ -26,28 +26,9 @@ pub fn database_page(
     }
     let mut state = BlockState::new(state);
     let page = protocol_step(spec, &mut state, CONTRACT_DATABASE_ADDRESS, StepBlock::default(), |frame| {
-        page(frame, (database, table), cursor, limit)
+        page(frame, database, table, cursor, limit)
     });
     Ok(page?)
-}
-
-/// A request for one page of a time series.
-#[derive(Debug, Clone, Copy)]
-pub struct SeriesQuery {
-    /// The ID of the database.
-    pub database: B256,
-    /// The name of the series.
-    pub series: B256,
-    /// The earliest time to include, in Unix milliseconds.
-    pub from_ms: u64,
-    /// The latest time to include, in Unix milliseconds.
-    pub to_ms: u64,
-    /// The cursor of the page, or 0 for the first page.
-    pub cursor: U256,
-    /// Whether entries are returned in descending order of time.
-    pub newest_first: bool,
-    /// The maximum number of entries.
-    pub limit: usize,
 }
 
 /// Returns a page of the entries of a time series. The page is empty if the series does not exist or this is not a
@@ -63,10 +44,8 @@ pub fn database_entries(
     if spec.pervade().is_none() {
         return Ok(EntriesPage::default());
     }
-    let SeriesQuery { database, series, from_ms, to_ms, cursor, newest_first, limit } = query;
     let mut state = BlockState::new(state);
-    let page = protocol_step(spec, &mut state, CONTRACT_DATABASE_ADDRESS, StepBlock::default(), |frame| {
-        entries(frame, (database, series), (from_ms, to_ms), (cursor, newest_first), limit)
-    });
+    let page =
+        protocol_step(spec, &mut state, CONTRACT_DATABASE_ADDRESS, StepBlock::default(), |frame| entries(frame, query));
     Ok(page?)
 }

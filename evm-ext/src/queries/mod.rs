@@ -4,5 +4,5 @@ pub mod governance;
 mod semantics;
 pub mod things;
 
-pub use database::{SeriesQuery, database_entries, database_page};
+pub use database::{database_entries, database_page};
 pub use semantics::{binding, mapping};

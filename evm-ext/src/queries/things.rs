@@ -62,7 +62,7 @@ pub fn requests(
     cursor: U256,
     limit: usize,
 ) -> Result<(Vec<U256>, U256), StorageError> {
-    Ok(query(spec, state, StepBlock::at(number), |frame| things::requests(frame, (thing, cursor, limit)))?
+    Ok(query(spec, state, StepBlock::at(number), |frame| things::requests(frame, thing, cursor, limit))?
         .unwrap_or_default())
 }
 
@@ -81,7 +81,7 @@ pub fn requests_of_gateway(
     limit: usize,
 ) -> Result<(Vec<U256>, U256), StorageError> {
     let page = query(spec, state, StepBlock::at(number), |frame| {
-        things::requests_of_gateway(frame, gateway, (before, limit, now))
+        things::requests_of_gateway(frame, gateway, before, limit, now)
     })?;
     Ok(page.unwrap_or_default())
 }

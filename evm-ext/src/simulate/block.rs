@@ -21,6 +21,7 @@ use alloy_evm::FromRecoveredTx;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::SYSTEM_ACCOUNT};
+use pervade_precompiles::things::evaluation_gas;
 use pervade_storage::{Block, RecoveredBlock, StateView, Transaction};
 use revm::{
     ExecuteEvm,
@@ -166,7 +167,8 @@ impl<'a> Simulator<'_, 'a> {
             let reason = format!("invalid sender: {from} is the system account");
             return Err(ExecutionError::InvalidTransaction(reason).into());
         }
-        let used = executor.gas_used();
+        // As in a real block, this includes the gas of evaluating triggers and the share of scheduled calls.
+        let used = header.gas_limit.saturating_sub(executor.gas_left());
         let requested = request.gas.unwrap_or(header.gas_limit.saturating_sub(used));
         if used.saturating_add(requested) > header.gas_limit {
             return Err(SimulationError::BlockGas { used, limit: header.gas_limit });
@@ -192,8 +194,9 @@ impl<'a> Simulator<'_, 'a> {
         })?;
         let logs = executor.evm_mut().inspector.take();
         let real = result.logs().to_vec();
+        let evaluation = if spec.pervade().is_some() { evaluation_gas(&real) } else { 0 };
         executor.include(&transaction, result.is_success(), result.tx_gas_used(), real, changes);
-        self.gas_left = self.gas_left.saturating_sub(result.tx_gas_used());
+        self.gas_left = self.gas_left.saturating_sub(result.tx_gas_used()).saturating_sub(evaluation);
         let mut result = CallResult::new(result, &executor.evm_mut().ctx.chain);
         if gas_limit < requested
             && let CallOutcome::Halt { message, .. } = &mut result.outcome

@@ -42,7 +42,7 @@ pub struct SimulationEnvironment<'a> {
     pub base: &'a Header,
     /// The hash of the base block.
     pub base_hash: B256,
-    /// The maximum total gas of all calls.
+    /// The maximum total gas of all calls, including the evaluation of triggers.
     pub gas_max: u64,
     /// The maximum total output of all calls, in bytes.
     pub output_bytes_max: usize,

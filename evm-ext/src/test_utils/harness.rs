@@ -6,17 +6,20 @@ use crate::{
     evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles, StateHost, run_as_protocol},
     state::BlockState,
+    system::SystemWork,
+    system_handler::SystemHandler,
 };
 use alloy_primitives::{Address, Bytes, Log, TxKind, U256, hex};
 use alloy_sol_types::{SolCall, SolError, SolEvent};
 use pervade_chainspec::{PervadeConfig, ValidatorConfig, params};
 use pervade_contracts::{ISemantics, explain_revert};
-use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, PrecompileError};
+use pervade_precompiles::{Frame, IMPLEMENTED, Precompile, PrecompileCall, PrecompileError, things};
 use pervade_storage::StateChanges;
 use revm::{
     DatabaseCommit, ExecuteEvm,
     context::{BlockEnv, CfgEnv, TxEnv, result::ExecutionResult},
     context_interface::JournalTr,
+    handler::Handler,
     primitives::hardfork::SpecId,
 };
 use std::sync::Arc;
@@ -64,6 +67,8 @@ pub struct Harness {
     pub gas_used: u64,
     /// The gas limit for subsequent transactions.
     pub gas_limit: u64,
+    /// The gas for the scheduled calls of one block.
+    pub system_gas: u64,
 }
 
 impl Harness {
@@ -109,7 +114,7 @@ impl Harness {
         };
         let environment = Environment { cfg, block, net_gas_metering: false };
         let evm = build(BlockState::new(state), environment, precompiles, (), Control::default());
-        Self { evm, chain, logs: Vec::new(), gas_used: 0, gas_limit: 1 << 40 }
+        Self { evm, chain, logs: Vec::new(), gas_used: 0, gas_limit: 1 << 40, system_gas: 1 << 40 }
     }
 
     /// Calls a function in a transaction, commits the changes and decodes the return value.
@@ -118,7 +123,7 @@ impl Harness {
         Ok(C::abi_decode_returns(&output).unwrap())
     }
 
-    /// Executes a transaction and commits the changes.
+    /// Executes a transaction at the block's base fee and commits the changes.
     pub fn transact(&mut self, from: Address, to: Address, wei: U256, input: Bytes) -> Result<Bytes, Failure> {
         let transaction = TxEnv {
             caller: from,
@@ -126,6 +131,7 @@ impl Harness {
             value: wei,
             data: input,
             gas_limit: self.gas_limit,
+            gas_price: self.evm.ctx.block.basefee.into(),
             chain_id: Some(CHAIN_ID),
             ..TxEnv::default()
         };
@@ -162,6 +168,36 @@ impl Harness {
         block.timestamp = block.timestamp.saturating_add(U256::from(seconds));
     }
 
+    /// Like [`Self::next_block`], and also queues the calls and timers that are due, as the start of a block does.
+    pub fn start_block(&mut self, seconds: u64) {
+        self.next_block(seconds);
+        self.as_protocol(params::THINGS_ADDRESS, things::promote).unwrap();
+    }
+
+    /// Runs the end-of-block phase with [`Self::system_gas`], and returns the logs of its system transactions.
+    pub fn run_scheduled_calls(&mut self) -> Vec<Log> {
+        let gas = self.system_gas;
+        let planned = self.as_protocol(params::THINGS_ADDRESS, |frame| things::plan(frame, gas)).unwrap();
+        let mut logs = Vec::new();
+        for (call, gas_limit) in planned {
+            let work = SystemWork::Things(call);
+            self.evm.ctx.tx = TxEnv {
+                caller: params::SYSTEM_ACCOUNT,
+                kind: TxKind::Call(work.to()),
+                data: call.word().to_be_bytes::<32>().into(),
+                gas_limit,
+                chain_id: Some(CHAIN_ID),
+                ..TxEnv::default()
+            };
+            let result = SystemHandler::new(self.chain.clone(), work).run(&mut self.evm).unwrap();
+            assert!(result.is_success(), "the system transaction for {call:?} failed: {result:?}");
+            let changes = self.evm.finalize();
+            self.evm.ctx.journaled_state.database.commit(changes);
+            logs.extend(result.into_logs());
+        }
+        logs
+    }
+
     /// Returns the number and timestamp of the current block.
     pub fn block(&self) -> (u64, u64) {
         (self.evm.ctx.block.number.saturating_to(), self.evm.ctx.block.timestamp.saturating_to())
@@ -192,7 +228,9 @@ impl Harness {
         body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
     ) -> Result<T, PrecompileError> {
         let (block_number, block_timestamp) = self.block();
-        let call = PrecompileCall { block_number, block_timestamp, ..PrecompileCall::new(&self.chain, address, &[]) };
+        let (base_fee, beneficiary) = (self.evm.ctx.block.basefee, self.evm.ctx.block.beneficiary);
+        let call = PrecompileCall::new(&self.chain, address, &[]);
+        let call = PrecompileCall { block_number, block_timestamp, base_fee, beneficiary, ..call };
         let mut host = StateHost::new(&mut self.evm.ctx.journaled_state.database);
         host.drop_logs = drop_logs;
         body(&mut Frame::new(call, &mut host))

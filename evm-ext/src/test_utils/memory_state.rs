@@ -5,7 +5,7 @@ use pervade_storage::{Account, StateReader, StorageError};
 use std::collections::BTreeMap;
 
 /// A state with accounts, storage and code, but without blobs or block hashes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct MemoryState {
     accounts: BTreeMap<Address, Account>,
     slots: BTreeMap<(Address, U256), U256>,

@@ -16,7 +16,7 @@ use pervade_storage::{ExecutedBlock, StateReader};
 sol! {
     #![sol(all_derives)]
     enum Behavior { Nothing, Revert, BurnGas, ReturnMegabyte, SelfDestruct, CallEverything, DeleteTrigger, ResumeTrigger, CreateTrigger }
-    function watch(uint64 firstTime) external payable returns (uint256);
+    function watch(uint64 startTime) external payable returns (uint256);
 }
 
 const CODE: &str = include_str!("../../../tests/contracts/Hostile.hex");
@@ -33,8 +33,9 @@ fn network_with(behavior: Behavior) -> (Network, [Address; 2]) {
         transaction(&bob(), nonce, TxKind::Create, U256::from(ETHER), 5_000_000, code)
     };
     let watch = |nonce, to| {
-        let input = watchCall { firstTime: 1_001 }.abi_encode();
-        transaction(&bob(), nonce, TxKind::Call(to), U256::from(ETHER), 2_000_000, input)
+        let input = watchCall { startTime: 1_001 }.abi_encode();
+        // Each trigger that an action creates needs a deposit of half an ether.
+        transaction(&bob(), nonce, TxKind::Call(to), U256::from(3 * ETHER), 2_000_000, input)
     };
     let transactions =
         [create(0, behavior), create(1, Behavior::Nothing), watch(2, contracts[0]), watch(3, contracts[1])];

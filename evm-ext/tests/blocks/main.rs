@@ -9,4 +9,5 @@ mod requests;
 mod simulations;
 mod system;
 mod traces;
+mod triggers;
 mod voting;

@@ -13,7 +13,7 @@ use pervade_evm_ext::{
 use std::{collections::BTreeMap, time::Duration};
 
 /// Simulates blocks on top of block `base`.
-fn run(
+pub(crate) fn run(
     network: &Network,
     base: u64,
     time_max: Duration,
@@ -34,7 +34,7 @@ fn run(
     simulate(&environment, blocks)
 }
 
-const LONG: Duration = Duration::from_secs(60);
+pub(crate) const LONG: Duration = Duration::from_secs(60);
 
 fn hashes(blocks: Vec<SimulatedBlock>) -> Vec<B256> {
     blocks.into_iter().map(|block| block.block.hash).collect()

@@ -4,7 +4,7 @@ use alloy_consensus::{
     SignableTransaction, Transaction as _, TxEip1559, TxEip7702, proofs::calculate_transaction_root,
 };
 use alloy_eips::eip7702::Authorization;
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, TxKind, U256, hex};
+use alloy_primitives::{Address, Bytes, TxKind, U256, hex};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolEvent};
@@ -12,7 +12,7 @@ use pervade_chainspec::{
     Activation,
     params::{OPEN_BLOCK_INTERVAL, SYSTEM_ACCOUNT, SYSTEM_ACCOUNT_KEY, THINGS_ADDRESS},
 };
-use pervade_contracts::IThings::{self, Comparison, Trigger, TriggerKind};
+use pervade_contracts::IThings::{self, Trigger, TriggerKind};
 use pervade_evm_ext::{BlockError, execute_block, recover_block, validate_block};
 use pervade_storage::{Block, ExecutedBlock, StateReader, Transaction};
 use std::sync::Arc;
@@ -37,27 +37,13 @@ pub(crate) fn network() -> Network {
 
 fn trigger(first_time: u64) -> Trigger {
     Trigger {
-        kind: TriggerKind::Every,
-        thing: B256::ZERO,
-        otherThing: B256::ZERO,
-        model: B256::ZERO,
-        property: B256::ZERO,
-        comparison: Comparison::Less,
-        threshold: I256::ZERO,
-        exponent: 0,
-        hysteresis: U256::ZERO,
-        radiusMeters: 0,
-        maxAge: 0,
-        firstTime: first_time,
+        startTime: first_time,
         interval: 10,
-        maxFirings: 0,
-        action: FixedBytes([1, 2, 3, 4]),
-        actionGas: 200_000,
-        maxFeePerGas: 100 * GWEI,
+        ..Trigger::new(TriggerKind::Every, [1, 2, 3, 4], 200_000, 100 * GWEI)
     }
 }
 
-fn create_trigger(nonce: u64, to: Address, trigger: Trigger) -> Transaction {
+pub(crate) fn create_trigger(nonce: u64, to: Address, trigger: Trigger) -> Transaction {
     let input: Bytes = IThings::createTriggerCall { trigger }.abi_encode().into();
     transaction(&bob(), nonce, TxKind::Call(to), U256::from(ETHER), 2_000_000, input)
 }
@@ -68,7 +54,7 @@ pub(crate) fn commit(network: &Network, executed: &ExecutedBlock) {
     network.storage.commit(executed.clone()).unwrap();
 }
 
-fn check(network: &Network, block: Block) -> Result<(), BlockError> {
+pub(crate) fn check(network: &Network, block: Block) -> Result<(), BlockError> {
     let block = recover_block(block, &|_| None)?;
     let head = network.storage.head();
     validate_block(&network.spec, head.header(), U256::ZERO, &block, &network.storage)?;
@@ -108,7 +94,7 @@ fn due_action_is_last_transaction_and_called_by_precompile() {
     let receipt = &proposal.executed.receipts[1];
     assert!(receipt.success());
     let triggered = IThings::Triggered::decode_log_data(&receipt.logs.last().unwrap().data).unwrap();
-    assert!(triggered.succeeded && triggered.firing == 1);
+    assert!(triggered.succeeded && triggered.firing.number == 1);
     commit(&network, &proposal.executed);
     assert_eq!(slot(&network, contract, 0), U256::ONE);
     assert_eq!(slot(&network, contract, 1), U256::from_be_slice(THINGS_ADDRESS.as_slice()));

@@ -8,7 +8,7 @@ use pervade_tests::{
     cluster::LocalCluster,
     gateway::{
         AccountClient, BROKER_HOST, BrokerProtocol, CoapServer, GATEWAY_ARGUMENTS, HttpService, LinkProxy, Mosquitto,
-        RabbitMq, SimulatedDevice, allow, gateway_key, write_gateway,
+        RabbitMq, SimulatedDevice, allow, allow_rule, gateway_key, write_gateway,
     },
     harness::{dev_account, free_ports, parse_quantity},
 };
@@ -98,10 +98,7 @@ impl DemoNetwork {
             carriers.push(HttpService::start((address, carrier_port).into(), "420").await?);
             // Both brokers share a host name, which may have only one alias. The factory's configuration includes it.
             let mut config = allow("http", "carrier.example", &address.to_string(), carrier_port);
-            config += &format!(
-                "\n[[allow]]\nscheme = \"mqtt\"\nhost = \"{BROKER_HOST}\"\nport = {}\npath = \"/**\"\n",
-                link.port
-            );
+            config += &allow_rule("mqtt", BROKER_HOST, link.port);
             config += &factory.as_ref().map_or_else(
                 || format!("\n[[alias]]\nhost = \"{BROKER_HOST}\"\naddress = \"127.0.0.1\"\n"),
                 FactoryServers::allowed,

@@ -68,8 +68,8 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
 
     let started = now_ms() - POSITION_MS * ROUTE.len() as u64;
     let mut messages = Vec::new();
-    for (sequence, position) in (1..).zip(ROUTE) {
-        messages.push(at(&container, sequence, started + POSITION_MS * (sequence - 1), positions, position));
+    for (sequence, (latitude, longitude)) in (1..).zip(ROUTE) {
+        messages.push(at(&container, sequence, started + POSITION_MS * (sequence - 1), positions, latitude, longitude));
     }
     for reading in 0..READINGS {
         let time = now_ms() - READING_MS * (READINGS - reading);
@@ -83,9 +83,9 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     network.print_link(&format!("history/{}", container.id()));
     network.ensure_earned(supplier, initial_balance, 0).await?;
 
-    network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, now_ms(), positions, RAMP)]).await?;
+    network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, now_ms(), positions, RAMP.0, RAMP.1)]).await?;
     network
-        .deliver(&container, CONTAINER, 50, &[at(&container, 50, now_ms(), positions, (RAMP.0 + 0.0001, RAMP.1))])
+        .deliver(&container, CONTAINER, 50, &[at(&container, 50, now_ms(), positions, RAMP.0 + 0.0001, RAMP.1)])
         .await?;
     let trigger = network.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
     let query = IThings::triggerOfCall { triggerId: trigger };
@@ -100,13 +100,7 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
 }
 
 /// Returns a signed OwnTracks location message.
-fn at(
-    device: &SimulatedDevice,
-    sequence: u64,
-    time_ms: u64,
-    mapping: B256,
-    (latitude, longitude): (f64, f64),
-) -> Value {
+fn at(device: &SimulatedDevice, sequence: u64, time_ms: u64, mapping: B256, latitude: f64, longitude: f64) -> Value {
     let seconds = time_ms / 1_000;
     let payload = format!(r#"{{"_type":"location","lat":{latitude:.7},"lon":{longitude:.7},"tst":{seconds}}}"#);
     device.signed_json(sequence, time_ms, mapping, payload.as_bytes())

@@ -5,6 +5,16 @@ import type { ObservationEntry } from "../types";
 import { RelativeTime } from "./layout";
 import { Account, Source, Thing } from "./names";
 
+/** Shows the time of an observation, and marks a time that replaces the device's own. */
+export function ObservationTime({ entry }: { entry: ObservationEntry }) {
+  return (
+    <>
+      <RelativeTime ms={observedAt(entry)} />
+      {entry.observation.timeSource === "fallback" && <small title="The device's time is missing or implausible."> (arrival time)</small>}
+    </>
+  );
+}
+
 /** Lists observations. If `showSubject` is set, a row names its subject when that differs from the source. */
 export function ObservationList({ entries, showSubject = true }: { entries: ObservationEntry[]; showSubject?: boolean }) {
   return (
@@ -18,7 +28,7 @@ export function ObservationList({ entries, showSubject = true }: { entries: Obse
           </span>
           <ObservationValue entry={entry} />
           <a class="timestamp" href={link("transaction", entry.transactionHash)}>
-            <RelativeTime ms={observedAt(entry)} />
+            <ObservationTime entry={entry} />
           </a>
         </li>
       ))}

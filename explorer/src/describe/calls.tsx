@@ -40,6 +40,8 @@ const THINGS_CALLS: CallDescriptions = {
     const things = [...new Set<Hex>(messages.map((message: { thing: Hex }) => message.thing))];
     return <>Publishes {plural(messages.length, "message")} from {things[0] && things.length === 1 ? <Thing id={things[0]} /> : plural(things.length, "thing")}</>;
   },
+  grantBinding: ({ thing, consumer, operations, expiry }) => <>Irrevocably allows <Account address={consumer} /> to {describeOperations(operations)} <Thing id={thing} /> {until(expiry)}</>,
+  releaseBinding: ({ thing, consumer }) => <>Releases the binding grant of <Account address={consumer} /> on <Thing id={thing} /></>,
   createTrigger: ({ trigger }) => <>Creates a trigger{/^0x0+$/.test(trigger.thing) ? "" : <> on <Thing id={trigger.thing} /></>}</>,
   deleteTrigger: ({ triggerId }) => <>Deletes <TriggerNumber id={triggerId} /></>,
   resumeTrigger: ({ triggerId }) => <>Resumes <TriggerNumber id={triggerId} /></>,

@@ -3,30 +3,33 @@ import type { ComponentChildren } from "preact";
 import { decodeErrorResult } from "viem/utils";
 import { formatError } from "../../../sdk/javascript/src/error-format";
 import { PRECOMPILES, decodeLog } from "../chain";
-import { REQUEST_FAILURES, MESSAGE_REJECTIONS, ether, plural, shorten } from "../format";
+import { REQUEST_FAILURES, MESSAGE_REJECTIONS, count, ether, plural, shorten } from "../format";
 import { Account, RequestNumber, Source, Thing, TriggerNumber } from "../components/names";
 import { Reading } from "../components/properties";
 import type { Hex, Log, Observation } from "../types";
 import { describeOperations, until } from "./calls";
 import { proposal } from "./proposals";
+import { describeFiring, suspensionReason } from "./triggers";
 
 /** The description of a request's transition to each `IThings.Status`. */
 export const STATUSES = ["", "was created", "was queued", "was settled", "was fulfilled", "failed", "expired", "was canceled", "was parked because its callback failed"];
 
 const KINDS: Observation["kind"][] = ["number", "text", "bool", "bytes", "position"];
+const TIME_SOURCES: Observation["timeSource"][] = ["payload", "message", "fallback"];
 
 // biome-ignore lint: the argument types depend on the ABI item.
 type Arguments = Record<string, any>;
 
 /** Converts an ABI-decoded observation to the form that the JSON-RPC API returns. */
-export function fromEvent({ subject, property, kind, number, exponent, data, unit, timeMs }: Arguments): Observation {
+export function fromEvent({ subject, property, kind, number, exponent, data, unit, timeMs, timeSource }: Arguments): Observation {
   const text = (hex: Hex) => new TextDecoder().decode(Uint8Array.from(hex.slice(2).match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)));
   const low = BigInt.asIntN(128, number);
   const position = { latitude: Number(number >> 128n) / 1e7, longitude: Number(low) / 1e7 };
   const kindName = KINDS[kind] ?? "bytes";
   const value = kindName === "text" ? text(data) : kindName === "bool" ? number !== 0n : position;
   const word = `0x${BigInt.asUintN(256, number).toString(16)}` as Hex;
-  return { subject, property, iri: null, kind: kindName, value, unit, number: word, exponent, data, timeMs: `0x${timeMs.toString(16)}` };
+  const time = { timeMs: `0x${timeMs.toString(16)}` as Hex, timeSource: TIME_SOURCES[timeSource] ?? "fallback" };
+  return { subject, property, iri: null, kind: kindName, value, unit, number: word, exponent, data, ...time };
 }
 
 /** Decodes revert data into a message, or abbreviates the data if the error is unknown. */
@@ -56,12 +59,17 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   Published: ({ thing, sequence }) => <><Thing id={thing} /> published message {String(sequence)}</>,
   MessageRejected: ({ thing, sequence, code }) => <>Message {String(sequence)} from <Thing id={thing} /> was rejected: {MESSAGE_REJECTIONS[code] ?? `code ${code}`}</>,
   TriggerCreated: ({ triggerId, owner }) => <><Account address={owner} /> created <TriggerNumber id={triggerId} /></>,
-  Triggered: ({ triggerId, firing, succeeded }) => <><TriggerNumber id={triggerId} /> fired (firing {firing}) and {succeeded ? "its action succeeded" : "its action failed"}</>,
+  Triggered: ({ triggerId, firing, succeeded }) => <><TriggerNumber id={triggerId} /> {describeFiring(firing)}, and {succeeded ? "its action succeeded" : "its action failed"}</>,
   ActionFailed: ({ triggerId, output }) => <>The action of <TriggerNumber id={triggerId} /> failed: {revertReason(output)}</>,
   CallbackFailed: ({ requestId, output }) => <>The callback of <RequestNumber id={requestId} /> failed: {revertReason(output)}</>,
   GatewayAttested: ({ thing, gateway }) => <><Account address={gateway} /> attested a message from <Thing id={thing} /></>,
   MinTrustLevelSet: ({ thing, minimum }) => <>The minimum trust level of <Thing id={thing} /> was set to {["None", "Gateway", "Quorum", "Device"][minimum]}</>,
-  TriggerSuspended: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was suspended: insufficient funds</>,
+  TriggerSuspended: ({ triggerId, reason }) => <><TriggerNumber id={triggerId} /> was suspended: {suspensionReason(reason)}</>,
+  TriggerResumed: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was resumed</>,
+  TriggersEvaluated: ({ gas }) => <>Evaluating triggers used {count(gas)} gas, which their owners pay for</>,
+  MessagesSkipped: ({ thing, triggerId, messages }) => <>The evaluation budget ran out, so {triggerId ? <TriggerNumber id={triggerId} /> : "all triggers"} on <Thing id={thing} /> skipped {count(messages)} of its messages</>,
+  BindingGranted: ({ thing, consumer, expiry }) => <>The grant of <Account address={consumer} /> on <Thing id={thing} /> is binding {until(expiry)}</>,
+  BindingReleased: ({ thing, consumer }) => <>The grant of <Account address={consumer} /> on <Thing id={thing} /> is no longer binding</>,
   TriggerDeleted: ({ triggerId }) => <><TriggerNumber id={triggerId} /> was deleted</>,
   Funded: ({ account, value }) => <><Account address={account} /> received {ether(value)} in callback funds</>,
   Withdrawn: ({ account, to, value }) => <><Account address={account} /> withdrew {ether(value)} to <Account address={to} /></>,

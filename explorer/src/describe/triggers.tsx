@@ -1,6 +1,6 @@
-/** Descriptions of trigger conditions. */
+/** Descriptions of trigger conditions and firings. */
 import type { ComponentChildren } from "preact";
-import { count, dateTime, formatQuantity, propertyName, span } from "../format";
+import { count, dateTime, formatQuantity, plural, propertyName, span } from "../format";
 import { Thing } from "../components/names";
 import { useProperty } from "../components/properties";
 import type { Hex } from "../types";
@@ -16,8 +16,11 @@ export interface TriggerTerms {
   exponent: number;
   hysteresis: bigint;
   radiusMeters: number;
-  maxAge: bigint;
-  firstTime: bigint;
+  area: readonly bigint[];
+  startTime: bigint;
+  endTime: bigint;
+  minReadings: number;
+  duration: bigint;
   interval: bigint;
   maxFirings: number;
   action: Hex;
@@ -25,32 +28,75 @@ export interface TriggerTerms {
   maxFeePerGas: bigint;
 }
 
-/** The result of `triggerOf`: the owner, the settings, the number of firings and whether the trigger is suspended. */
-export type Trigger = [Hex, TriggerTerms, number, boolean];
+/** The result of `triggerOf`: the owner, the settings, the status, the number of firings and the length of the queue. */
+export type Trigger = [Hex, TriggerTerms, number, bigint, number];
+
+/** The members of `IThings.Firing` that the explorer displays. */
+export interface Firing {
+  kind: number;
+  number: bigint;
+  dropped: bigint;
+  value: bigint;
+  late: boolean;
+}
+
+/** The values of `IThings.TriggerStatus`. */
+export const STATUS = { active: 1, suspended: 2, ended: 3 } as const;
 
 const COMPARISONS = ["falls below", "falls to", "becomes", "is no longer", "rises to", "rises above"];
+const STATES = ["below", "at or below", "at", "other than", "at or above", "above"];
 
-export function condition({ kind, thing, otherThing, model, property, comparison, threshold, exponent, radiusMeters, firstTime, interval }: TriggerTerms): ComponentChildren {
-  const date = dateTime(Number(firstTime) * 1000);
+export const suspensionReason = (reason: number): string => (reason === 1 ? "insufficient funds" : "no grant to watch the thing");
+
+export function condition(terms: TriggerTerms): ComponentChildren {
+  const { kind, thing, otherThing, comparison, radiusMeters, area, startTime, minReadings, duration, interval } = terms;
+  const date = dateTime(Number(startTime) * 1000);
+  const length = span(Number(duration));
   switch (kind) {
     case 0:
       return <>once, on {date}</>;
     case 1:
       return <>every {span(Number(interval))} starting {date}</>;
     case 2:
-      return <ThresholdCondition thing={thing} model={model} property={property} comparison={comparison} threshold={threshold} exponent={exponent} />;
+      return <>when <Limit terms={terms} relation={COMPARISONS[comparison]} /></>;
     case 3:
       return <>when <Thing id={thing} /> and <Thing id={otherThing} /> are within {count(radiusMeters)} m</>;
     case 4:
       return <>when <Thing id={thing} /> and <Thing id={otherThing} /> report an encounter</>;
+    case 6: {
+      const lengths = [minReadings > 0 && plural(minReadings, "reading"), duration > 0n && length];
+      return <>when <Limit terms={terms} relation={`stays ${STATES[comparison]}`} /> for {lengths.filter(Boolean).join(" or ")}</>;
+    }
+    case 7: {
+      const limit = <Limit terms={terms} relation={`has been ${STATES[comparison]}`} />;
+      return duration > 0n ? <>when {limit} for {length} in total</> : <>only with notices, and measures how long {limit}</>;
+    }
+    case 8:
+      return <>when <Thing id={thing} /> has been silent for {length}</>;
+    case 9:
+      return <>when <Thing id={thing} /> enters or leaves {area.length === 1 ? `a circle with a radius of ${count(radiusMeters)} m` : `a polygon with ${area.length} vertices`}</>;
     default:
       return <>whenever <Thing id={thing} /> publishes a message</>;
   }
 }
 
-type ThresholdProps = Pick<TriggerTerms, "thing" | "model" | "property" | "comparison" | "threshold" | "exponent">;
-
-function ThresholdCondition({ thing, model, property, comparison, threshold, exponent }: ThresholdProps) {
+function Limit({ terms: { thing, model, property, threshold, exponent }, relation }: { terms: TriggerTerms; relation: string | undefined }) {
   const known = useProperty(model, property);
-  return <>when the {propertyName(known?.iri ?? null, property)} of <Thing id={thing} /> {COMPARISONS[comparison]} {formatQuantity(threshold, exponent, known?.unit ?? "")}</>;
+  return <>the {propertyName(known?.iri ?? null, property)} of <Thing id={thing} /> {relation} {formatQuantity(threshold, exponent, known?.unit ?? "")}</>;
+}
+
+/** Describes one call of a trigger's action, as the predicate of a sentence about the trigger. */
+export function describeFiring({ kind, number, dropped, value, late }: Firing): string {
+  const messages = plural(Number(value), "message");
+  const text = [
+    `fired (firing ${count(number)})`,
+    `was cleared (firing ${count(number)})`,
+    "overflowed its queue",
+    `skipped ${messages}`,
+    `reported its suspension (${suspensionReason(Number(value))})`,
+    `reported its resumption after missing ${messages}`,
+    "reported a change to its thing",
+    "reported its end",
+  ][kind];
+  return `${text}${late ? " on a late reading" : ""}${dropped > 0n ? `, with ${plural(Number(dropped), "firing")} dropped` : ""}`;
 }

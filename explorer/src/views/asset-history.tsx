@@ -6,10 +6,10 @@ import { count, dateTime, observed, position, observedAt } from "../format";
 import { uniqueBy, newestObservations } from "../queries";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
-import { Empty, Panel, ErrorMessage, QueryView, Badge, RelativeTime } from "../components/layout";
+import { Empty, Panel, ErrorMessage, QueryView, Badge } from "../components/layout";
 import { WorldMap } from "../components/map";
 import { BlockNumber, Source, Thing, TransactionHash } from "../components/names";
-import { ObservationValue, TrustLevel } from "../components/observations";
+import { ObservationTime, ObservationValue, TrustLevel } from "../components/observations";
 import { link } from "../router";
 import type { Hex, ObservationEntry, ObservationPage } from "../types";
 import { type Chain, verifyObservation, isObserved } from "../verify";
@@ -34,7 +34,7 @@ function RecentSubjects() {
                   <li key={entry.observation.subject}>
                     <a class="source" href={link("history", entry.observation.subject)}><Thing id={entry.observation.subject} linked={false} /></a>
                     <ObservationValue entry={entry} />
-                    <span class="timestamp"><RelativeTime ms={observedAt(entry)} /></span>
+                    <span class="timestamp"><ObservationTime entry={entry} /></span>
                   </li>
                 ))}
               </ul>
@@ -104,7 +104,7 @@ function StepRow({ step: { entries, first }, chain }: { step: Step; chain?: Chai
   return (
     <li>
       <strong><Source word={first.source} /></strong><TrustLevel entry={first} /> <small>{ORIGINS[first.origin]}</small>
-      <span class="timestamp"><RelativeTime ms={observedAt(first)} /></span>
+      <span class="timestamp"><ObservationTime entry={first} /></span>
       <p>{groups(entries).map((group) => <Group key={group[0].observation.property} group={group} />)}</p>
       <p>
         <small>Block <BlockNumber number={first.blockNumber} />, <TransactionHash hash={first.transactionHash} /></small>{" "}

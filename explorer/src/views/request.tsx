@@ -186,6 +186,7 @@ const OBSERVATIONS = [
       { name: "data", type: "bytes" },
       { name: "unit", type: "string" },
       { name: "timeMs", type: "uint64" },
+      { name: "timeSource", type: "uint8" },
     ],
   },
 ] as const;

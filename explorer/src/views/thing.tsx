@@ -1,15 +1,15 @@
 /** The thing view: latest values, readings, positions, requests, triggers and grants. */
 import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
 import { type Affordance, readDescription } from "../description";
-import { MESSAGE_REJECTIONS, plural, observedAt } from "../format";
+import { MESSAGE_REJECTIONS, plural } from "../format";
 import { uniqueBy, newestLogs, newestObservations } from "../queries";
 import { useQuery } from "../live";
 import { call } from "../rpc";
-import { Empty, DetailList, Panel, QueryView, Badge, RelativeTime } from "../components/layout";
+import { Empty, DetailList, Panel, QueryView, Badge } from "../components/layout";
 import { Account, BlockNumber, TransactionHash } from "../components/names";
 import { Readings } from "../components/readings";
 import { Requests } from "../components/requests";
-import { ObservationList, ObservationValue } from "../components/observations";
+import { ObservationList, ObservationTime, ObservationValue } from "../components/observations";
 import { Track } from "../components/track";
 import { link } from "../router";
 import type { Hex, Log, ObservationEntry, ThingRecord } from "../types";
@@ -104,7 +104,7 @@ function LatestValues({ entries, thing }: { entries: ObservationEntry[]; thing: 
       {entries.slice(0, 8).map((entry) => (
         <li key={`${entry.observation.subject} ${entry.observation.property}`}>
           <ObservationValue entry={entry} />
-          <a class="timestamp" href={link("transaction", entry.transactionHash)}><RelativeTime ms={observedAt(entry)} /></a>
+          <a class="timestamp" href={link("transaction", entry.transactionHash)}><ObservationTime entry={entry} /></a>
         </li>
       ))}
     </ul>

@@ -1,13 +1,13 @@
 /** The trigger list and the trigger view, which displays a trigger's condition and firings. */
 import { THINGS, readPrecompile, decodeLog, topic } from "../chain";
-import { count, ether, plural, span } from "../format";
+import { count, dateTime, ether, plural } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { NodeError } from "../rpc";
 import { Empty, DetailList, Panel, QueryView, Badge, RelativeTime } from "../components/layout";
 import { Account, TransactionHash, TriggerNumber } from "../components/names";
 import type { Hex, Log } from "../types";
-import { type Trigger, condition } from "../describe/triggers";
+import { STATUS, type Trigger, condition, describeFiring, suspensionReason } from "../describe/triggers";
 
 const trigger = (id: bigint): Promise<Trigger> => readPrecompile<Trigger>(THINGS, "triggerOf", [id]);
 
@@ -15,7 +15,7 @@ export function TriggerView({ id }: { id: bigint }) {
   const query = useQuery(
     `trigger ${id}`,
     async () => {
-      const events = ["TriggerCreated", "Triggered", "TriggerSuspended", "TriggerDeleted"].map((event) => topic(THINGS, event));
+      const events = ["TriggerCreated", "Triggered", "TriggerSuspended", "TriggerResumed", "TriggerDeleted"].map((event) => topic(THINGS, event));
       const [found, { logs }] = await Promise.all([
         trigger(id).catch((error: Error) => {
           // The precompile reverts if the trigger does not exist.
@@ -38,22 +38,24 @@ export function TriggerView({ id }: { id: bigint }) {
   );
 }
 
-function Details({ trigger: [owner, terms, firings, isSuspended], logs }: { trigger: Trigger; logs: Log[] }) {
+function Details({ trigger: [owner, terms, status, firings, pending], logs }: { trigger: Trigger; logs: Log[] }) {
+  const isSuspended = status === STATUS.suspended;
   return (
     <>
       <p class="lead">
-        Calls <Account address={owner} /> {condition(terms)}. {isSuspended ? <Badge tone="bad">suspended</Badge> : <Badge tone="good">active</Badge>}
+        Calls <Account address={owner} /> {condition(terms)}. {isSuspended ? <Badge tone="bad">suspended</Badge> : status === STATUS.active ? <Badge tone="good">active</Badge> : <Badge tone="plain">ended</Badge>}
       </p>
-      {isSuspended && <p class="problem">The owner has insufficient funds. To resume the trigger, call <code>fund</code> and then <code>resumeTrigger</code> on the Things precompile.</p>}
+      {isSuspended && <p class="problem">The owner lacks funds or a grant. Once it has both, anyone can call <code>resumeTrigger</code> on the Things precompile.</p>}
       <Panel title="Firings">
         <ol class="timeline">{logs.map((log) => <TimelineItem key={log.transactionHash + log.logIndex} log={log} />)}</ol>
       </Panel>
       <Panel title="Details">
         <DetailList
           items={[
-            ["Fired", `${plural(firings, "time")}${terms.maxFirings ? ` of ${count(terms.maxFirings)}` : ""}`],
-            ["Maximum observation age", terms.maxAge > 0n && span(Number(terms.maxAge))],
-            ["Minimum interval", terms.kind !== 1 && terms.interval > 0n && span(Number(terms.interval))],
+            ["Fired", `${plural(Number(firings), "time")}${terms.maxFirings ? ` of ${count(terms.maxFirings)}` : ""}`],
+            ["Waiting for delivery", pending > 0 && plural(pending, "call")],
+            ["Start", terms.startTime > 0n && dateTime(Number(terms.startTime) * 1000)],
+            ["End", terms.endTime > 0n && dateTime(Number(terms.endTime) * 1000)],
             ["Action", `${terms.action} with up to ${count(terms.actionGas)} gas at ${ether(terms.maxFeePerGas)}`],
           ]}
         />
@@ -65,7 +67,10 @@ function Details({ trigger: [owner, terms, firings, isSuspended], logs }: { trig
 function TimelineItem({ log }: { log: Log }) {
   const { name, args } = decodeLog(log) ?? { name: "", args: {} };
   const isBad = name === "TriggerSuspended" || args.succeeded === false;
-  const title = { TriggerCreated: "Created", Triggered: args.succeeded ? "Fired" : "Fired, but the action failed", TriggerSuspended: "Suspended: insufficient funds", TriggerDeleted: "Deleted" }[name];
+  const title =
+    name === "Triggered"
+      ? `The trigger ${describeFiring(args.firing)}${args.succeeded ? "" : ", but the action failed"}`
+      : { TriggerCreated: "Created", TriggerSuspended: `Suspended: ${suspensionReason(args.reason)}`, TriggerResumed: "Resumed", TriggerDeleted: "Deleted" }[name];
   return (
     <li class={isBad ? "bad" : ""}>
       <strong>{title}</strong>
@@ -98,10 +103,10 @@ export function Triggers() {
 
 export const TriggerRows = ({ triggers }: { triggers: { id: bigint; trigger: Trigger }[] }) => (
   <ul class="rows">
-    {triggers.map(({ id, trigger: [owner, terms, firings, isSuspended] }) => (
+    {triggers.map(({ id, trigger: [owner, terms, status, firings] }) => (
       <li key={id}>
         <span><TriggerNumber id={id} /> of <Account address={owner as Hex} />: {condition(terms)}</span>
-        {isSuspended ? <Badge tone="bad">suspended</Badge> : <Badge tone={firings > 0 ? "good" : "plain"}>fired {plural(firings, "time")}</Badge>}
+        {status === STATUS.suspended ? <Badge tone="bad">suspended</Badge> : <Badge tone={firings > 0n ? "good" : "plain"}>fired {plural(Number(firings), "time")}</Badge>}
       </li>
     ))}
   </ul>

@@ -16,7 +16,7 @@ mod stream;
 
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{BindingContext, Exchange, Response},
+    exchange::{BindingContext, BindingResponse, Exchange},
     limits,
     policy::Admitted,
     subscription::{
@@ -62,7 +62,7 @@ pub(crate) async fn perform(
     context: &BindingContext,
     admitted: &Admitted,
     exchange: &Exchange,
-) -> Result<Response, Failure> {
+) -> Result<BindingResponse, Failure> {
     let destination = AmqpDestination::from_target(admitted)?;
     let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
     let client = AmqpConnection::open(context, admitted, exchange, &destination, meter.clone()).await?;
@@ -107,7 +107,7 @@ pub(crate) async fn perform(
     };
     let Some(mut replies) = replies else {
         confirmed.await?;
-        return Ok(Response { content_type: None, body: Bytes::new(), is_retained: false });
+        return Ok(BindingResponse { content_type: None, body: Bytes::new(), is_retained: false });
     };
     let replied = async {
         loop {
@@ -115,7 +115,7 @@ pub(crate) async fn perform(
             meter.release(delivery.data.len());
             if delivery.properties.correlation_id().as_ref() == Some(&key) {
                 let content_type = content_type(&delivery);
-                return Ok(Response { content_type, body: delivery.data.into(), is_retained: false });
+                return Ok(BindingResponse { content_type, body: delivery.data.into(), is_retained: false });
             }
         }
     };

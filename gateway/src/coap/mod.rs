@@ -8,9 +8,10 @@ mod socket;
 
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Exchange, Response},
+    exchange::{BindingResponse, Exchange},
     limits,
     policy::Admitted,
+    target::Scheme,
     thing::Operation,
 };
 use coap_lite::{CoapOption, MessageClass, Packet, RequestType, ResponseType};
@@ -28,7 +29,7 @@ const BLOCKS_MAX: usize = limits::RESPONSE_BYTES_MAX / 64;
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<Response, Failure> {
+pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResponse, Failure> {
     let method = method(exchange)?;
     let mut socket = CoapSocket::connect(admitted.address()).await?;
     let mut template = request(admitted.target(), method)?;
@@ -58,7 +59,7 @@ pub(crate) async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<
 }
 
 fn method(exchange: &Exchange) -> Result<RequestType, Failure> {
-    let named = exchange.form.term("cov:method").or_else(|| exchange.form.term("cov:methodName"));
+    let named = exchange.form.method(Scheme::Coap);
     Ok(match (named, exchange.operation) {
         (Some("GET"), _) | (None, Operation::ReadProperty) => RequestType::Get,
         (Some("PUT"), _) | (None, Operation::WriteProperty) => RequestType::Put,
@@ -102,7 +103,7 @@ async fn receive_body(
     template: &Packet,
     first: Packet,
     bytes_max: usize,
-) -> Result<Response, Failure> {
+) -> Result<BindingResponse, Failure> {
     check_code(&first)?;
     let content_type = response_content_type(&first);
     let tag = first.get_first_option(CoapOption::ETag).cloned();
@@ -139,7 +140,7 @@ async fn receive_body(
     if body.len() > bytes_max {
         return Err(Failure::too_large_for(bytes_max));
     }
-    Ok(Response { content_type, body: body.into(), is_retained: false })
+    Ok(BindingResponse { content_type, body: body.into(), is_retained: false })
 }
 
 fn check_code(response: &Packet) -> Result<(), Failure> {

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     error::Failure,
-    exchange::{Exchange, Response},
+    exchange::{BindingResponse, Exchange},
     limits,
     policy::Admitted,
     subscription::{AckWindow, Delivery, InboundMessage, SubscriptionSink},
@@ -51,7 +51,7 @@ pub(crate) async fn run_subscription(
     // The delivered messages by number, each with the packet to acknowledge if it was confirmable.
     let mut unsettled: BTreeMap<u64, Option<Packet>> = BTreeMap::new();
     let mut next_number = 0_u64;
-    let mut waiting: Option<(Response, Option<Packet>, Delivery)> = None;
+    let mut waiting: Option<(BindingResponse, Option<Packet>, Delivery)> = None;
     loop {
         tokio::select! {
             state = observer.next(), if waiting.is_none() && !window.is_full() => {
@@ -102,7 +102,7 @@ struct ResourceObserver {
     registration: Option<Registration>,
     renewal: Instant,
     last: Option<(u32, Instant)>,
-    last_body: Option<Response>,
+    last_body: Option<BindingResponse>,
     /// The message IDs of recent notifications, and whether each has been acknowledged.
     seen: VecDeque<(u16, bool)>,
     /// A notification whose remaining blocks have not been fetched yet.
@@ -130,7 +130,7 @@ impl ResourceObserver {
     /// Returns the next state or event, with the packet to acknowledge for it.
     ///
     /// This method is cancel safe: the next call resumes a partially fetched notification.
-    async fn next(&mut self) -> Result<(Response, Option<Packet>), Failure> {
+    async fn next(&mut self) -> Result<(BindingResponse, Option<Packet>), Failure> {
         loop {
             if let Some(packet) = self.pending.clone() {
                 let fetched = receive_body(&mut self.socket, &self.template, packet.clone(), limits::UPLINK_BYTES_MAX);

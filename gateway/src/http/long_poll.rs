@@ -2,7 +2,7 @@
 //! two requests are lost.
 use crate::{
     error::{Failure, FailureCode},
-    exchange::{Exchange, Response},
+    exchange::{BindingResponse, Exchange},
     limits,
     subscription::{AckWindow, SubscriptionSink},
 };
@@ -23,7 +23,7 @@ pub(super) async fn run_subscription<F>(
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure>
 where
-    F: Future<Output = Result<Response, Failure>>,
+    F: Future<Output = Result<BindingResponse, Failure>>,
 {
     let (sender, mut window, mut last) = (sink.sender(), AckWindow::new(), None);
     loop {
@@ -39,7 +39,7 @@ where
         sink.established = true;
         // If the form does not specify `longpoll`, the server may always respond immediately with the current value.
         let is_polled = exchange.form.subprotocol.is_none() && started.elapsed() < IDLE_PERIOD_MIN;
-        let is_repeated = |response: &Response| is_polled && last.as_ref() == Some(&response.body);
+        let is_repeated = |response: &BindingResponse| is_polled && last.as_ref() == Some(&response.body);
         let Some(response) = response.filter(|response| !response.body.is_empty() && !is_repeated(response)) else {
             sleep_until(started + IDLE_PERIOD_MIN).await;
             continue;

@@ -6,14 +6,14 @@
 mod long_poll;
 
 use crate::{
-    config::{Credential, Secret},
+    config::{Credential, KeyPlacement, Secret},
     error::{Failure, FailureCode, innermost},
-    exchange::{BindingContext, Exchange, Response},
+    exchange::{BindingContext, BindingResponse, Exchange},
     limits,
-    policy::{Admitted, Policy, no_credential},
+    policy::{Admitted, Policy},
     subscription::SubscriptionSink,
-    target::TargetHost,
-    thing::{KeyLocation, Operation, Security},
+    target::{Scheme, TargetHost},
+    thing::{Operation, Security},
     transport,
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
@@ -39,7 +39,7 @@ pub(crate) async fn perform(
     context: &BindingContext,
     admitted: &Admitted,
     exchange: &Exchange,
-) -> Result<Response, Failure> {
+) -> Result<BindingResponse, Failure> {
     let request = request(&context.policy, admitted, exchange)?;
     let (reader, writer) = tokio::io::split(transport::connect(context, admitted).await?);
     let counted = tokio::io::join(reader.take(limits::HTTP_BYTES_MAX), writer);
@@ -64,7 +64,7 @@ pub(crate) async fn run_subscription(
     long_poll::run_subscription(exchange, || perform(context, admitted, exchange), sink).await
 }
 
-async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Response, Failure> {
+async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
     let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
     check_status(response.status())?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -73,7 +73,7 @@ async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>
         Ok(error) => failure(&error),
         Err(_) => Failure::too_large(),
     })?;
-    Ok(Response { content_type, body: body.to_bytes(), is_retained: false })
+    Ok(BindingResponse { content_type, body: body.to_bytes(), is_retained: false })
 }
 
 fn request(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> Result<Request<Full<Bytes>>, Failure> {
@@ -116,7 +116,7 @@ fn header(text: &str) -> Result<HeaderValue, Failure> {
 /// # Errors
 /// Returns an `UnsupportedForm` failure for an unsupported method or subprotocol.
 pub(crate) fn method(exchange: &Exchange) -> Result<Method, Failure> {
-    let named = exchange.form.term("htv:methodName");
+    let named = exchange.form.method(Scheme::Http);
     let default = match exchange.operation {
         Operation::ReadProperty => Method::GET,
         Operation::WriteProperty => Method::PUT,
@@ -157,7 +157,7 @@ fn named_headers(exchange: &Exchange) -> Result<Vec<(HeaderName, HeaderValue)>, 
         let name = text("htv:fieldName").and_then(|name| HeaderName::from_bytes(name.as_bytes()).ok());
         let value = text("htv:fieldValue").and_then(|value| HeaderValue::from_str(value).ok());
         let (Some(name), Some(value)) = (name, value) else { return Err(malformed()) };
-        if FORBIDDEN_KEY_HEADERS.contains(&name.as_str()) || CREDENTIAL_HEADERS.contains(&name.as_str()) {
+        if is_reserved_header(&name) || CREDENTIAL_HEADERS.contains(&name.as_str()) {
             let advice = "configure credentials in the gateway and reference them with a security scheme";
             return Err(Failure::not_allowed(format!("htv:headers must not set {name}: {advice}")));
         }
@@ -187,7 +187,7 @@ fn authorize(
                         let pair = BASE64.encode(format!("{user}:{}", password.0));
                         headers.insert(AUTHORIZATION, sensitive_header(&Secret(format!("Basic {pair}")))?);
                     }
-                    _ => return Err(no_credential(target, "basic")),
+                    _ => return Err(policy.no_credential(target, "basic")),
                 }
             }
             Security::Bearer => {
@@ -195,28 +195,23 @@ fn authorize(
                     Some(Credential::Bearer { token }) => {
                         headers.insert(AUTHORIZATION, sensitive_header(&Secret(format!("Bearer {}", token.0)))?);
                     }
-                    _ => return Err(no_credential(target, "bearer")),
+                    _ => return Err(policy.no_credential(target, "bearer")),
                 }
             }
-            Security::ApiKey { name, location } => {
+            Security::ApiKey => {
                 match policy.credential(target, |credential| matches!(credential, Credential::ApiKey { .. })) {
-                    Some(Credential::ApiKey { key }) => match location {
-                        KeyLocation::Header => {
-                            let name = HeaderName::from_bytes(name.as_bytes())
-                                .map_err(|_| Failure::malformed(format!("{name}: invalid HTTP header name")))?;
-                            if FORBIDDEN_KEY_HEADERS.contains(&name.as_str()) {
-                                return Err(Failure::malformed(format!("{name}: this header cannot carry an API key")));
-                            }
-                            headers.insert(name, sensitive_header(key)?);
+                    Some(Credential::ApiKey { key, placement }) => match placement {
+                        KeyPlacement::Header(name) => {
+                            headers.insert(name.clone(), sensitive_header(key)?);
                         }
-                        KeyLocation::Query => {
+                        KeyPlacement::Query(name) => {
                             let pair =
                                 form_urlencoded::Serializer::new(String::new()).append_pair(name, &key.0).finish();
                             *path += if path.contains('?') { "&" } else { "?" };
                             *path += &pair;
                         }
                     },
-                    _ => return Err(no_credential(target, "apikey")),
+                    _ => return Err(policy.no_credential(target, "apikey")),
                 }
             }
             Security::Other(scheme) => {
@@ -227,9 +222,16 @@ fn authorize(
     Ok(())
 }
 
-/// Headers that a form must not set because they affect the destination, framing or identity of the request.
-const FORBIDDEN_KEY_HEADERS: [&str; 5] =
-    ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
+/// Returns whether a header affects the destination, method, framing or identity of a request. Servers and proxies
+/// honor several headers that would take a request outside of its allow rule.
+pub(crate) fn is_reserved_header(name: &HeaderName) -> bool {
+    const NAMES: [&str; 6] =
+        ["host", "content-length", "transfer-encoding", "connection", "idempotency-key", "forwarded"];
+    const PREFIXES: [&str; 5] = ["x-forwarded-", "x-original-", "x-rewrite-", "x-http-method", "x-method-"];
+    // CGI and WSGI servers do not distinguish underscores from hyphens.
+    let name = name.as_str().replace('_', "-");
+    NAMES.contains(&name.as_str()) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
 
 /// Converts a secret into a header value that is marked as sensitive, so that it is not logged.
 fn sensitive_header(secret: &Secret) -> Result<HeaderValue, Failure> {

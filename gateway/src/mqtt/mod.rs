@@ -10,10 +10,13 @@ mod connection;
 mod packets;
 mod route;
 mod subscriber;
+mod will;
+
+pub use will::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 
 use crate::{
     error::Failure,
-    exchange::{BindingContext, Exchange, Response},
+    exchange::{BindingContext, BindingResponse, Exchange},
     limits,
     policy::{Admitted, Policy},
     subscription::SubscriptionSink,
@@ -38,7 +41,7 @@ pub(crate) async fn perform(
     context: &BindingContext,
     admitted: &Admitted,
     exchange: &Exchange,
-) -> Result<Response, Failure> {
+) -> Result<BindingResponse, Failure> {
     let topic = topic(admitted)?;
     let response_topic = response_topic(&context.policy, admitted, exchange)?;
     let options = ConnectOptions {
@@ -57,7 +60,7 @@ pub(crate) async fn perform(
     response
 }
 
-async fn read(connection: &mut MqttConnection, topic: &str) -> Result<Response, Failure> {
+async fn read(connection: &mut MqttConnection, topic: &str) -> Result<BindingResponse, Failure> {
     connection.subscribe(topic).await?;
     loop {
         match connection.next().await? {
@@ -74,7 +77,7 @@ async fn command(
     exchange: &Exchange,
     topic: String,
     response_topic: Option<String>,
-) -> Result<Response, Failure> {
+) -> Result<BindingResponse, Failure> {
     if let Some(topic) = &response_topic {
         connection.subscribe(topic).await?;
         loop {
@@ -143,7 +146,7 @@ pub(crate) async fn run_subscription(
     session: &str,
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure> {
-    let route = Route::new(&context.policy, admitted.target(), exchange.form.filter.clone(), sink)?;
+    let route = Route::new(&context.policy, admitted.target(), &exchange.form, sink)?;
     let options = ConnectOptions {
         client_id: route.session(session),
         login: context.policy.login(admitted.target(), &exchange.form.security)?,
@@ -201,11 +204,11 @@ fn response_topic(policy: &Policy, admitted: &Admitted, exchange: &Exchange) -> 
     Ok(Some(topic.to_owned()))
 }
 
-fn into_response(message: MqttMessage) -> Result<Response, Failure> {
+fn into_response(message: MqttMessage) -> Result<BindingResponse, Failure> {
     if message.payload.len() > limits::RESPONSE_BYTES_MAX {
         return Err(Failure::too_large());
     }
-    Ok(Response { content_type: message.content_type, body: message.payload, is_retained: message.retain })
+    Ok(BindingResponse { content_type: message.content_type, body: message.payload, is_retained: message.retain })
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! Determines the topics of a subscription and attributes incoming messages to things.
-use super::{connection::MqttConnection, packets::MqttMessage};
+use super::{connection::MqttConnection, packets::MqttMessage, will::Will};
 use crate::{
     error::Failure,
     filter::{TopicFilter, Variables},
     limits,
     policy::Policy,
     sparkplug::{SparkplugEvent, SparkplugHost},
-    subscription::{Delivery, SubscriptionSink},
+    subscription::{Delivery, Presence, SubscriptionSink},
     target::Target,
+    thing::Form,
 };
 use alloy_primitives::{hex, keccak256};
 use bytes::Bytes;
@@ -20,7 +21,7 @@ pub(super) struct RoutedMessage {
     pub(super) content_type: Option<String>,
     pub(super) delivery: Delivery,
     pub(super) variables: Variables,
-    pub(super) is_death: bool,
+    pub(super) presence: Option<Presence>,
 }
 
 /// The topics of one subscription, with the filter that maps them to things.
@@ -31,25 +32,32 @@ pub(super) struct Route<'a> {
     /// The topic filters that are sent to the broker.
     topics: Vec<String>,
     is_sparkplug: bool,
+    will: Will,
 }
 
 impl<'a> Route<'a> {
-    /// Creates the route for a target. `filter` is set if the target belongs to a fleet.
+    /// Creates the route for the target of a form.
     ///
     /// # Errors
-    /// Returns an error if the allow list does not cover all of the route's topics.
+    /// Returns an error if the form's will is invalid, or if the allow list does not cover all of the route's topics.
     pub(super) fn new(
         policy: &'a Policy,
         target: &'a Target,
-        filter: Option<TopicFilter>,
+        form: &Form,
         sink: &mut SubscriptionSink,
     ) -> Result<Self, Failure> {
         let topic = target.names()?.join("/");
-        let filter = filter.map_or_else(|| TopicFilter::parse(&topic), Ok)?;
+        let will = Will::of(form)?;
+        let filter = form.filter.clone().map_or_else(|| TopicFilter::parse(&topic), Ok)?;
         sink.sparkplug =
             sink.sparkplug.take().filter(|host| host.has_topic(&topic)).or_else(|| SparkplugHost::new(&topic));
-        let topics = sink.sparkplug.iter().flat_map(SparkplugHost::topics).chain([topic]).collect();
-        let route = Self { policy, target, filter, topics, is_sparkplug: sink.sparkplug.is_some() };
+        // The will comes last, so that a retained will is delivered after the retained data that it outdates.
+        let will_topic = will.topic.as_ref().map(|will| will.subscription.clone()).filter(|will| *will != topic);
+        let topics = match &sink.sparkplug {
+            Some(host) => host.topics().into_iter().chain([topic]).collect(),
+            None => std::iter::once(topic).chain(will_topic).collect(),
+        };
+        let route = Self { policy, target, filter, topics, is_sparkplug: sink.sparkplug.is_some(), will };
         route.topics.iter().try_for_each(|topic| route.allow(topic))?;
         Ok(route)
     }
@@ -113,20 +121,26 @@ impl<'a> Route<'a> {
             let messages = self.handle_events(connection, events, sink).await?;
             return Ok(messages.into_iter().map(|routed| RoutedMessage { delivery, ..routed }).collect());
         }
-        let Some(variables) = self.filter.captures(&message.topic) else {
-            if self.is_one_topic() {
-                // The session still has a subscription from an earlier version of the description.
-                connection.unsubscribe(&message.topic).await?;
+        let will_variables = self.will.topic.as_ref().and_then(|will| will.filter.captures(&message.topic));
+        let (variables, presence) = match (self.filter.captures(&message.topic), will_variables) {
+            (Some(variables), will) if self.will.is_among_data(&message.payload, will.is_some()) => {
+                (variables, Some(Presence::Offline))
             }
-            return Ok(Vec::new());
+            (Some(variables), _) => {
+                let (body, content_type) = (message.payload, message.content_type);
+                return Ok(vec![RoutedMessage { body, content_type, delivery, variables, presence: None }]);
+            }
+            (None, Some(variables)) => (variables, self.will.presence(&message.payload)),
+            (None, None) => {
+                if self.is_one_topic() {
+                    // The session still has a subscription from an earlier version of the description.
+                    connection.unsubscribe(&message.topic).await?;
+                }
+                return Ok(Vec::new());
+            }
         };
-        Ok(vec![RoutedMessage {
-            body: message.payload,
-            content_type: message.content_type,
-            delivery,
-            variables,
-            is_death: false,
-        }])
+        let routed = RoutedMessage { delivery, variables, presence, ..RoutedMessage::default() };
+        Ok(Vec::from_iter(presence.map(|_| routed)))
     }
 
     async fn handle_events(
@@ -142,7 +156,7 @@ impl<'a> Route<'a> {
                     (topic, RoutedMessage { body: payload.into(), ..RoutedMessage::default() })
                 }
                 SparkplugEvent::Death { topic } => {
-                    (topic, RoutedMessage { is_death: true, ..RoutedMessage::default() })
+                    (topic, RoutedMessage { presence: Some(Presence::Offline), ..RoutedMessage::default() })
                 }
                 SparkplugEvent::Rebirth { topic, payload, is_repeated } => {
                     if is_repeated {

@@ -60,10 +60,10 @@ pub(super) async fn run(
             }
             permit = sender.reserve(), if !waiting.is_empty() && !window.is_full() => {
                 let permit = permit?;
-                if let Some((RoutedMessage { body, content_type, delivery, variables, is_death }, id)) = waiting.pop_front() {
+                if let Some((RoutedMessage { body, content_type, delivery, variables, presence }, id)) = waiting.pop_front() {
                     unsettled.0.push_back((id, false));
                     let loss = sink.loss.take();
-                    permit.send(Ok(InboundMessage { delivery, variables, is_death, loss, ..window.put(body, content_type) }));
+                    permit.send(Ok(InboundMessage { delivery, variables, presence, loss, ..window.put(body, content_type) }));
                 }
             }
             first = window.settled() => {

@@ -207,7 +207,10 @@ fn median(responses: &[&GatewayResponse], mapped: bool) -> Option<Bytes> {
         .map(|response| Some((decimal(&response.result, mapped)?, &response.result)))
         .collect::<Option<_>>()?;
     let smallest = numbers.iter().map(|((_, exponent), _)| *exponent).min()?;
-    let mut sorted: Vec<_> = numbers.into_iter().map(|(value, bytes)| (at_exponent(value, smallest), bytes)).collect();
+    let mut sorted: Vec<_> = numbers
+        .into_iter()
+        .map(|((number, exponent), bytes)| (at_exponent(number, exponent, smallest), bytes))
+        .collect();
     sorted.sort();
     let lower = sorted.len().checked_sub(1)? >> 1;
     sorted.get(lower).map(|(_, bytes)| (*bytes).clone())
@@ -224,7 +227,7 @@ fn decimal(result: &[u8], mapped: bool) -> Option<(I256, i8)> {
     <(sol_data::Int<256>, sol_data::Int<8>)>::abi_decode_params_with_config(result, config).ok()
 }
 
-fn at_exponent((number, exponent): (I256, i8), smallest: i8) -> BigInt {
+fn at_exponent(number: I256, exponent: i8, smallest: i8) -> BigInt {
     let digits = i16::from(exponent).saturating_sub(i16::from(smallest));
     let factor = BigInt::from(10u8).pow(u32::try_from(digits).unwrap_or_default());
     BigInt::from_signed_bytes_be(&number.to_be_bytes::<32>()) * factor

@@ -3,9 +3,12 @@ use super::{
     chain::{Aggregation, BUSY, Chain, ContentRange, PayloadComparison, ThingRequest},
     limits::{MAPPING_RETRY_DELAYS, REASON_CHARS_MAX},
     message_cache::CachedMessage,
+    ownership::ServedRequest,
     provider,
 };
-use crate::{Bindings, Failure, FailureCode, GatewayError, Input, Response, Thing};
+use crate::{
+    BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayError, Input, Principal, Thing,
+};
 use alloy_primitives::{B256, Bytes, I256, U256, hex::encode_prefixed, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::REQUEST_RESULT_BYTES_MAX;
@@ -95,20 +98,15 @@ pub(crate) async fn attempt(
     chain: &Chain,
     bindings: &Bindings,
     request: &ThingRequest,
+    served: &ServedRequest,
     mut cached: Option<CachedMessage>,
 ) -> Result<AttemptOutcome, GatewayError> {
     if let Some(range) = &request.content {
-        return Ok(content(bindings, range).await.unwrap_or_else(AttemptOutcome::from));
+        return Ok(content(bindings, served.principal, range).await.unwrap_or_else(AttemptOutcome::from));
     }
-    let Some(registered) = chain.thing(request.thing).await? else {
-        return Ok(AttemptOutcome::failed(FailureCode::Malformed as u16, "thing is no longer registered"));
-    };
-    let response = match &cached {
-        Some(cached) => Response { content_type: None, body: cached.body.0.clone(), is_retained: cached.is_retained },
-        None => match perform(bindings, request, &registered.description, chain.id).await {
-            Ok(response) => response,
-            Err(failure) => return Ok(failure.into()),
-        },
+    let response = match perform(bindings, request, served, cached.as_ref(), chain.id).await {
+        Ok(response) => response,
+        Err(failure) => return Ok(failure.into()),
     };
     if response.is_retained {
         let body = Bytes::copy_from_slice(&response.body);
@@ -132,10 +130,19 @@ pub(crate) async fn attempt(
 async fn perform(
     bindings: &Bindings,
     request: &ThingRequest,
-    description: &str,
+    served: &ServedRequest,
+    cached: Option<&CachedMessage>,
     chain_id: u64,
-) -> Result<Response, Failure> {
-    let thing = Thing::parse(description.as_bytes())?.with_origin(crate::DescriptionOrigin::Chain(request.thing));
+) -> Result<BindingResponse, Failure> {
+    let thing = Thing::parse(served.description.as_bytes())?.with_origin(DescriptionOrigin::Owner(served.principal));
+    if let Some(cached) = cached {
+        bindings.check(&thing, request.operation.into(), &request.affordance).await?;
+        return Ok(BindingResponse {
+            content_type: None,
+            body: cached.body.0.clone(),
+            is_retained: cached.is_retained,
+        });
+    }
     let mut input = Input::parse(&request.input)?;
     input.set_variable(REQUEST_VARIABLE, encode_prefixed(request.request_id.to_be_bytes::<32>()).into());
     if let Some(nonce) = nonce(request, chain_id) {
@@ -163,8 +170,8 @@ fn nonce(request: &ThingRequest, chain_id: u64) -> Option<B256> {
 }
 
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.
-async fn content(bindings: &Bindings, range: &ContentRange) -> Result<AttemptOutcome, Failure> {
-    let found = bindings.content(&range.cid, range.offset.to(), range.length.to()).await?;
+async fn content(bindings: &Bindings, principal: Principal, range: &ContentRange) -> Result<AttemptOutcome, Failure> {
+    let found = bindings.content(principal, &range.cid, range.offset.to(), range.length.to()).await?;
     let blocks: Vec<Bytes> = found.blocks.into_iter().map(Bytes::from).collect();
     Ok(AttemptOutcome {
         self_proof: Some(SelfProof::ContentHash),
@@ -173,7 +180,11 @@ async fn content(bindings: &Bindings, range: &ContentRange) -> Result<AttemptOut
 }
 
 /// Converts a raw response into the result format that the request requires.
-async fn to_result(chain: &Chain, request: &ThingRequest, response: &Response) -> Result<AttemptOutcome, GatewayError> {
+async fn to_result(
+    chain: &Chain,
+    request: &ThingRequest,
+    response: &BindingResponse,
+) -> Result<AttemptOutcome, GatewayError> {
     let outcome = match request.aggregation {
         Aggregation::Device | Aggregation::Attested => parse_signed_response(&response.body),
         Aggregation::Median if request.mapping_id.is_zero() => number(&response.body),

@@ -131,6 +131,38 @@ impl Chain {
         self.rpc("eth_getLogs", json!([filter])).await
     }
 
+    /// Returns the logs in blocks `from` to `to` by which one of `owners` registered or received a thing.
+    pub(crate) async fn acquisition_logs(
+        &self,
+        from: u64,
+        to: u64,
+        owners: &[B256],
+    ) -> Result<Vec<ThingsLog>, GatewayError> {
+        let kinds = [IThings::ThingRegistered::SIGNATURE_HASH, IThings::ThingTransferred::SIGNATURE_HASH];
+        let filter = json!({
+            "fromBlock": U64::from(from), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
+            "topics": [kinds, null, owners],
+        });
+        self.rpc("eth_getLogs", json!([filter])).await
+    }
+
+    /// Returns the oldest block whose logs the node has.
+    pub(crate) async fn oldest_log_block(&self) -> Result<u64, GatewayError> {
+        Ok(self.rpc::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block.to())
+    }
+
+    /// Returns the gas that a transaction used, or `None` if the node has no receipt for it.
+    pub(crate) async fn gas_used(&self, hash: B256) -> Result<Option<u64>, GatewayError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Receipt {
+            gas_used: U64,
+        }
+        let receipt: Option<Receipt> =
+            unless_reverted(self.rpc("eth_getTransactionReceipt", json!([hash])).await)?.flatten();
+        Ok(receipt.map(|receipt| receipt.gas_used.to()))
+    }
+
     /// Returns the `GatewayAttested` logs of a thing in blocks `from` to `to`, optionally filtered by payload hash and
     /// gateway.
     pub(crate) async fn attestation_logs(
@@ -142,9 +174,9 @@ impl Chain {
         gateway: Option<Address>,
     ) -> Result<Vec<ThingsLog>, GatewayError> {
         // A node that started from a snapshot or prunes blocks has no logs before its oldest block.
-        let first = self.rpc::<Capabilities>("eth_capabilities", json!([])).await?.logs.oldest_block;
+        let first = self.oldest_log_block().await?;
         let filter = json!({
-            "fromBlock": U64::from(from).max(first), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
+            "fromBlock": U64::from(from.max(first)), "toBlock": U64::from(to), "address": THINGS_ADDRESS,
             "topics": [IThings::GatewayAttested::SIGNATURE_HASH, thing, payload, gateway.map(|gateway| gateway.into_word())],
         });
         self.rpc("eth_getLogs", json!([filter])).await

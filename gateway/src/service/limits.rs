@@ -91,8 +91,8 @@ pub const FUTURE_MAX: Duration = Duration::from_secs(10 * 60);
 /// The delay before retrying a message that the node rejects on its own, for example because it exceeds the transaction
 /// gas limit.
 pub const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
-/// The number of rejections after which a message is dropped. Retries can help because the cause, such as an expensive
-/// trigger, may go away.
+/// The number of rejections after which a message is dropped. Retries can help because the cause, such as a low
+/// transaction gas limit, may go away.
 pub const REJECTIONS_MAX: u32 = 4;
 /// The period after startup in which messages are checked for having been published by an earlier process or another
 /// gateway.
@@ -120,6 +120,16 @@ pub const QUORUM_MESSAGES_MAX: usize = 32;
 pub const QUORUM_MESSAGE_GAS: u64 = 1_000_000;
 /// The maximum number of subscriptions. Each one holds a connection.
 pub const SUBSCRIPTIONS_MAX: usize = 1_024;
+/// The maximum number of tenants, so that each can have an attempt running.
+pub const TENANTS_MAX: usize = ATTEMPTS_RUNNING_MAX;
+/// The default gas budget of a tenant for one period.
+pub const BUDGET_GAS: u64 = 100_000_000;
+/// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
+pub const BUDGET_PERIOD: Duration = Duration::from_secs(60);
+/// The maximum period of a gas budget.
+pub const BUDGET_PERIOD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// The maximum number of blocks in one query for registrations and transfers.
+pub const OWNERSHIP_PAGE_BLOCKS: u64 = 100_000;
 /// The delays between retries of a failed thing lookup, in case the node is busy or restarting. After the last retry,
 /// the thing is skipped.
 pub const LOOKUP_RETRY_DELAYS: [Duration; 4] =

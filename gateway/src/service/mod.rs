@@ -19,6 +19,7 @@
 //!   from the chain. Idempotency keys let devices ignore repeated commands.
 //! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
 //!   does not depend on it, because the chain verifies only the proof.
+//! - Every connection and transaction is made for one tenant, within its budget and share. Other owners cost no gas.
 //! - A message that is submitted to the chain is acknowledged only after it was included or permanently rejected.
 mod admission;
 mod aggregation;
@@ -34,6 +35,7 @@ mod mailbox;
 mod message_cache;
 mod node;
 mod outages;
+mod ownership;
 mod provider;
 mod rejections;
 mod response;
@@ -42,12 +44,14 @@ mod session;
 mod status;
 mod subscriptions;
 mod transactions;
+mod usage;
 
 pub use node::{NodeRpc, decode_response, http_node};
 pub use rejections::rejection_reason;
 pub use response::GatewayResponse;
 pub use status::{
-    AttemptFailure, GatewayStatus, MessageRejection, StatusBoard, SubscriptionError, WaitingDevice, describe_metrics,
+    AttemptFailure, GatewayStatus, MessageRejection, StatusBoard, SubscriptionError, TenantStatus, WaitingDevice,
+    describe_metrics,
 };
 
 use crate::Bindings;
@@ -68,6 +72,9 @@ pub struct Gateway {
 impl Gateway {
     /// Creates a gateway. The account of `key` identifies it in requests and things, and pays for its transactions.
     pub fn new(node: Arc<dyn NodeRpc>, bindings: Bindings, key: PrivateKeySigner, status: StatusBoard) -> Self {
+        if bindings.tenants().is_empty() {
+            tracing::warn!("gateway serves nobody; add an [[allow]] section with tenants");
+        }
         status.update(|status| status.account = key.address());
         Self { node, bindings: Arc::new(bindings), key, status }
     }
@@ -80,6 +87,7 @@ impl Gateway {
     /// Runs the gateway until the future is dropped, retrying after node errors.
     pub async fn run(self) {
         let mut state = ServiceState::new(self.bindings, self.key.address(), self.status.clone());
+        self.status.set_tenants(state.tenant_statuses());
         let mut last_logged = None;
         loop {
             let opened = Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await;

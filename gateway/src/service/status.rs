@@ -1,9 +1,12 @@
 //! The gateway's status, as returned by `pervade_gatewayStatus`, and its metrics.
 use super::limits::{FAILURES_SHOWN_MAX, REJECTIONS_SHOWN_MAX, WAITING_SHOWN_MAX};
+use crate::Tenant;
 use alloy_primitives::B256;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
-pub use pervade_rpc_types::{AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, WaitingDevice};
+pub use pervade_rpc_types::{
+    AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice,
+};
 use std::sync::Arc;
 
 /// A shared handle to the gateway's status. It is cheap to clone.
@@ -30,6 +33,19 @@ impl StatusBoard {
         gauge!("pervade_gateway_subscriptions").set(status.subscriptions as f64);
         gauge!("pervade_gateway_messages_waiting").set(status.messages as f64);
         gauge!("pervade_gateway_unfunded").set(if status.unfunded { 1.0 } else { 0.0 });
+    }
+
+    /// Replaces the status of the tenants. The gauges of a tenant that no longer exists are set to zero.
+    pub(crate) fn set_tenants(&self, tenants: Vec<TenantStatus>) {
+        let mut status = self.0.lock();
+        if status.tenants != tenants {
+            let is_gone = |known: &&TenantStatus| tenants.iter().all(|tenant| tenant.account != known.account);
+            for gone in status.tenants.iter().filter(is_gone) {
+                record_tenant(&TenantStatus { account: gone.account, gas_budget: Some(0), ..TenantStatus::default() });
+            }
+            tenants.iter().filter(|tenant| !status.tenants.contains(tenant)).for_each(record_tenant);
+            status.tenants = tenants;
+        }
     }
 
     /// Records a subscription error, replacing any earlier one for the same affordance.
@@ -73,6 +89,18 @@ impl StatusBoard {
     }
 }
 
+fn record_tenant(status: &TenantStatus) {
+    let labels = [("tenant", status.account.map_or(Tenant::Anyone, Tenant::Account).to_string())];
+    gauge!("pervade_gateway_tenant_gas_used", &labels).set(status.gas_used as f64);
+    gauge!("pervade_gateway_tenant_gas_budget", &labels).set(status.gas_budget.map_or(f64::INFINITY, |gas| gas as f64));
+    gauge!("pervade_gateway_tenant_exhausted", &labels).set(if status.problem.is_empty() { 0.0 } else { 1.0 });
+    gauge!("pervade_gateway_tenant_subscriptions", &labels).set(status.subscriptions as f64);
+    gauge!("pervade_gateway_tenant_subscriptions_max", &labels).set(status.subscriptions_max as f64);
+    gauge!("pervade_gateway_tenant_attempts", &labels).set(status.attempts as f64);
+    gauge!("pervade_gateway_tenant_attempts_max", &labels).set(status.attempts_max as f64);
+    gauge!("pervade_gateway_tenant_messages", &labels).set(status.messages as f64);
+}
+
 /// Registers the descriptions of the gateway's metrics with the installed recorder.
 pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_open_requests", "Open requests that name this gateway");
@@ -81,6 +109,14 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_gateway_subscriptions", "Active subscriptions to properties and events");
     describe_gauge!("pervade_gateway_messages_waiting", "Device messages that are not on chain yet");
     describe_gauge!("pervade_gateway_unfunded", "1 if the account could not pay for the last transaction, else 0");
+    describe_gauge!("pervade_gateway_tenant_gas_used", "Gas charged to the tenant in the current period");
+    describe_gauge!("pervade_gateway_tenant_gas_budget", "The tenant's gas budget for one period");
+    describe_gauge!("pervade_gateway_tenant_exhausted", "1 if the tenant has used its gas budget, else 0");
+    describe_gauge!("pervade_gateway_tenant_subscriptions", "The tenant's active subscriptions");
+    describe_gauge!("pervade_gateway_tenant_subscriptions_max", "The tenant's share of the subscriptions");
+    describe_gauge!("pervade_gateway_tenant_attempts", "The tenant's running attempts");
+    describe_gauge!("pervade_gateway_tenant_attempts_max", "The tenant's share of the concurrent attempts");
+    describe_gauge!("pervade_gateway_tenant_messages", "The tenant's messages that are not on chain yet");
     describe_counter!("pervade_gateway_attempts_total", "Request attempts, by failure code (0 is success)");
     describe_counter!("pervade_gateway_reports_total", "Gateway transactions, by outcome");
     describe_counter!("pervade_gateway_messages_total", "Device messages, by outcome");

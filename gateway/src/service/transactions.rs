@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, time::Instant};
 /// The gas of a plain transfer, which is used to fill a stuck nonce.
 const TRANSFER_GAS: u64 = 21_000;
 /// The maximum gas of a transaction (EIP-7825).
-pub(crate) const GAS_MAX: u64 = 1 << 24;
+pub(crate) const GAS_MAX: u64 = pervade_contracts::limits::TRANSACTION_GAS_MAX;
 /// The fee and gas margins. The base fee may quadruple before a transaction is included, and state changes may make the
 /// call more expensive than its estimate.
 const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 4, gas_margin_divisor: 4, gas_margin: 60_000 };
@@ -90,6 +90,16 @@ impl<P> Transactions<P> {
     /// Returns whether `hash` is a transaction of this process that is still tracked as pending.
     pub(crate) fn is_own(&self, hash: B256) -> bool {
         self.in_flight.values().any(|sent| sent.signed.hash == hash)
+    }
+
+    /// Returns the purpose of a pending transaction of this process.
+    pub(crate) fn purpose(&self, hash: B256) -> Option<&P> {
+        self.in_flight.values().find(|sent| sent.signed.hash == hash)?.purpose.as_ref()
+    }
+
+    /// Returns the gas limit of a pending transaction of this process.
+    pub(crate) fn gas_limit_of(&self, hash: B256) -> Option<u64> {
+        self.in_flight.values().find(|sent| sent.signed.hash == hash).map(|sent| sent.call.gas_limit)
     }
 
     /// Returns whether another transaction may be sent.

@@ -1,6 +1,6 @@
 use super::*;
 use alloy_primitives::hex;
-use pervade_semantics::{Format, Mapping, Model, WorkCounter};
+use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter};
 
 /// A birth produced by pysparkplug 0.6.1: bdSeq = 0, Temperature (Int8, alias 1) = -5, F (Float, alias 2) = 21.5.
 const BIRTH: &[u8] = &hex!(
@@ -28,7 +28,7 @@ fn death(session: u64) -> Vec<u8> {
 
 fn temperature(events: &[SparkplugEvent]) -> i64 {
     let [SparkplugEvent::Data { payload, .. }] = events else { panic!("{events:?}") };
-    let model = Model::parse(br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel"}]}"#).unwrap();
+    let model = SemanticModel::parse(br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel"}]}"#).unwrap();
     let program = br#"{"observations":[{"property":"urn:t","value":"Temperature"}]}"#;
     let mapping = Mapping::compile(&model, Format::Sparkplug, program).unwrap();
     mapping.normalize(Default::default(), payload, 0, &mut WorkCounter::default()).unwrap()[0].number.as_i64()

@@ -7,12 +7,12 @@
 //! ```
 use super::Cipher;
 use crate::{
-    DescriptionOrigin, GatewayError, Thing,
+    GatewayError,
     limits::KEY_FILE_BYTES_MAX,
     target::{Target, path_matches},
+    tenant::{Audience, Permission, Scope, Tenant},
 };
-use alloy_primitives::{Address, hex, keccak256};
-use alloy_sol_types::SolValue;
+use alloy_primitives::hex;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -25,7 +25,7 @@ pub(crate) struct KeyFile {
     cipher: Cipher,
     /// The URL that telegrams must come from. Its path is a pattern.
     source: Target,
-    registered_by: Vec<Address>,
+    pub(crate) audience: Audience,
     /// The keys by uppercase meter ID.
     meters: BTreeMap<String, MeterKeys>,
 }
@@ -39,17 +39,9 @@ pub(super) struct MeterKeys {
 }
 
 impl KeyFile {
-    /// Returns whether `thing` may use these keys.
-    ///
-    /// The check uses the thing's on-chain ID, which proves who registered it. The owner proves nothing, because a
-    /// thing can be transferred to any account without its consent.
-    pub(super) fn serves(&self, cipher: Cipher, thing: &Thing) -> bool {
-        let id_for = |account: &Address| keccak256((*account, thing.id().to_owned()).abi_encode_params());
-        self.cipher == cipher
-            && thing.origin.is_some_and(|origin| match origin {
-                DescriptionOrigin::Chain(name) => self.registered_by.iter().any(|account| id_for(account) == name),
-                DescriptionOrigin::Operator => true,
-            })
+    /// Returns whether these keys are for `cipher` and serve the scope's tenant and operation.
+    pub(super) fn serves(&self, cipher: Cipher, scope: Scope) -> bool {
+        self.cipher == cipher && self.audience.serves(scope)
     }
 
     pub(super) fn has_source(&self, target: &Target) -> bool {
@@ -76,7 +68,10 @@ pub(crate) struct RawKeyFile {
     cipher: Cipher,
     file: PathBuf,
     source: String,
-    registered_by: Vec<Address>,
+    #[serde(default)]
+    tenants: Vec<Tenant>,
+    #[serde(default)]
+    operations: Vec<Permission>,
     #[serde(default)]
     authenticated: bool,
 }
@@ -94,13 +89,7 @@ impl RawKeyFile {
             Target::parse(&self.source.replace(' ', "%20"), None).ok().filter(is_pattern).ok_or_else(|| {
                 invalid_field("source", self.source.clone(), "expected a URL pattern such as mqtt://broker/meters/**")
             })?;
-        if self.registered_by.is_empty() {
-            return Err(invalid_field(
-                "registered_by",
-                "[]".to_owned(),
-                "list the accounts whose things may use these keys",
-            ));
-        }
+        let audience = Audience::of_secret(&format!("keys[{index}]"), self.tenants.clone(), self.operations.clone())?;
         let file = directory.join(&self.file);
         let text =
             read(&file).map_err(|error| GatewayError::File { field: format!("keys[{index}].file: "), file, error })?;
@@ -114,7 +103,7 @@ impl RawKeyFile {
                 return Err(invalid_field("duplicate meter"));
             }
         }
-        Ok(KeyFile { cipher: self.cipher, source, registered_by: self.registered_by, meters })
+        Ok(KeyFile { cipher: self.cipher, source, audience, meters })
     }
 
     fn parse_line(&self, line: &str) -> Result<Option<(String, MeterKeys)>, &'static str> {

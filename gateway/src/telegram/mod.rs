@@ -6,8 +6,8 @@
 //!  bytes or hex text ──► strip frames ──► meter ID ──► key ──► decrypt and verify ──► plaintext telegram
 //! ```
 //!
-//! Anyone can register a thing that names a gateway. A key file is therefore restricted to things that the operator's
-//! accounts registered and to telegrams from the configured source. Decryption is stateless, so replayed telegrams are
+//! Anyone can register a thing that names a gateway. A key file is therefore restricted to the things of its
+//! tenants and to telegrams from the configured source. Decryption is stateless, so replayed telegrams are
 //! not detected.
 mod aes;
 mod dlms;
@@ -23,6 +23,7 @@ use crate::{
     Input, Operation, Thing,
     error::{Failure, FailureCode},
     target::Target,
+    tenant::Scope,
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
@@ -81,11 +82,10 @@ impl Decryptor {
         };
         let cipher = Cipher::deserialize(term)
             .map_err(|_| Failure::malformed(format!("{CIPHER_TERM} must be \"wmbus\" or \"dlms\"")))?;
-        let mut files: Vec<_> = keys.iter().filter(|file| file.serves(cipher, thing)).cloned().collect();
+        let scope = Scope::new(thing.origin, operation);
+        let mut files: Vec<_> = keys.iter().filter(|file| file.serves(cipher, scope)).cloned().collect();
         if files.is_empty() {
-            return Err(Failure::not_allowed(format!(
-                "no [[keys]] section for {term} lists the account that registered this thing in registered_by"
-            )));
+            return Err(scope.denied(format!("no {term} keys are configured"), "[[keys]]"));
         }
         // Each connection may use a different form, so every form must match the source.
         let variables = thing.variables(operation, affordance, &input.variables);

@@ -6,7 +6,7 @@ mod input;
 
 pub use input::Input;
 
-use crate::{error::Failure, filter::TopicFilter, limits};
+use crate::{error::Failure, filter::TopicFilter, limits, target::Scheme, tenant::Principal};
 use alloy_primitives::B256;
 use serde_json::{Map, Value};
 
@@ -84,6 +84,15 @@ impl Form {
     pub(crate) fn term(&self, name: &str) -> Option<&str> {
         self.terms.get(name).and_then(Value::as_str)
     }
+
+    /// Returns the request method that the form specifies for a scheme, if any.
+    pub(crate) fn method(&self, scheme: Scheme) -> Option<&str> {
+        match scheme {
+            Scheme::Http | Scheme::Https => self.term("htv:methodName"),
+            Scheme::Coap => self.term("cov:method").or_else(|| self.term("cov:methodName")),
+            Scheme::Mqtt | Scheme::Mqtts | Scheme::Amqp | Scheme::Amqps => None,
+        }
+    }
 }
 
 /// A security scheme that a form requires.
@@ -92,19 +101,10 @@ pub(crate) enum Security {
     NoSec,
     Basic,
     Bearer,
-    ApiKey {
-        name: String,
-        location: KeyLocation,
-    },
+    /// An API key. The operator's configuration determines its name and place, so those of the description are ignored.
+    ApiKey,
     /// A scheme that the gateway does not support.
     Other(String),
-}
-
-/// The location of an API key in an HTTP request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyLocation {
-    Header,
-    Query,
 }
 
 /// The Thing Description term that lists an affordance's mappings, as one mapping ID or an array of them.
@@ -114,12 +114,12 @@ pub const MAPPING_TERM: &str = "pervade:mapping";
 /// observed.
 const FOLLOW_TERM: &str = "pervade:follow";
 
-/// The origin of a description, which determines the meter keys that the thing may use.
+/// The origin of a description, which determines the allow rules, credentials and meter keys that it may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DescriptionOrigin {
-    /// The description is registered on chain under this thing ID.
-    Chain(B256),
-    /// The description was supplied by the gateway's operator, who already has access to the keys.
+    /// The description belongs to this owner.
+    Owner(Principal),
+    /// The description was supplied by the gateway's operator, who may use the sections of every tenant.
     Operator,
 }
 
@@ -152,7 +152,7 @@ impl Thing {
         Ok(Self { base, prefixes: prefixes(document.get("@context")), document, origin: None })
     }
 
-    /// Sets the origin of the description. A thing without an origin cannot use any meter keys.
+    /// Sets the origin of the description. A thing without an origin can use only the rules that serve anyone.
     #[must_use]
     pub fn with_origin(self, origin: DescriptionOrigin) -> Self {
         Self { origin: Some(origin), ..self }
@@ -311,15 +311,7 @@ impl Thing {
             Some("nosec" | "auto") => Security::NoSec,
             Some("basic") if matches!(text("in"), None | Some("header")) => Security::Basic,
             Some("bearer") if matches!(text("in"), None | Some("header")) => Security::Bearer,
-            Some("apikey") => match (text("in"), text("name")) {
-                (None | Some("query"), Some(name)) => {
-                    Security::ApiKey { name: name.to_owned(), location: KeyLocation::Query }
-                }
-                (Some("header"), Some(name)) => {
-                    Security::ApiKey { name: name.to_owned(), location: KeyLocation::Header }
-                }
-                _ => Security::Other("apikey".to_owned()),
-            },
+            Some("apikey") => Security::ApiKey,
             Some("combo") if depth > 0 => {
                 let parts = |member: &str| {
                     let names = strings(definition.and_then(|definition| definition.get(member)));

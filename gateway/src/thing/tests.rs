@@ -40,7 +40,7 @@ fn finds_forms_by_operation() {
         (Some("PUT"), &[Security::Other("oauth2".into())][..])
     );
     let mode = &thing.forms(Operation::WriteProperty, "mode").unwrap()[0];
-    assert_eq!(mode.security, [Security::ApiKey { name: "X-Key".into(), location: KeyLocation::Header }]);
+    assert_eq!(mode.security, [Security::ApiKey]);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn normalizes_term_prefixes() {
 #[test]
 fn resolves_combo_security_with_bounded_depth() {
     let thing = Thing::parse(DESCRIPTION.as_bytes()).unwrap();
-    let key = Security::ApiKey { name: "X-Key".into(), location: KeyLocation::Header };
+    let key = Security::ApiKey;
     let other = |name: &str| Security::Other(name.into());
     let wanted = |name| thing.security(name, limits::SECURITY_DEPTH_MAX);
     assert_eq!(wanted("either"), [vec![other("oauth2")], vec![Security::Basic, key]]);

@@ -1,7 +1,8 @@
 //! Shared test fixtures: configurations, descriptions, a mock resolver and a proxy that can drop connections.
+use alloy_primitives::Address;
 use pervade_gateway::{
-    Bindings, Failure, FailureCode, GatewayConfig, InboundMessage, Input, Operation, Resolve, Response, Subscription,
-    Thing,
+    BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayConfig, InboundMessage, Input,
+    Operation, Principal, Resolve, Subscription, Tenant, Thing,
 };
 use std::{fs, future::Future, io, net::IpAddr, path::Path, pin::Pin, sync::Mutex, time::Duration};
 use tokio::{
@@ -12,6 +13,19 @@ use tokio::{
 
 /// The idempotency key of test requests.
 pub const KEY: [u8; 32] = [0xab; 32];
+
+/// The owner of the things that [`thing`] returns.
+pub const OWNER: Address = Address::repeat_byte(1);
+/// The lines with which a section serves [`OWNER`] for every operation.
+pub const SERVES: &str =
+    "tenants = ['0x0101010101010101010101010101010101010101']\noperations = ['read', 'write', 'invoke', 'subscribe']\n";
+
+/// Returns the principal of an account that is a tenant.
+pub fn principal(owner: Address) -> Principal {
+    let mut config = GatewayConfig::default();
+    config.allow_url("mqtt://localhost", &[Tenant::Account(owner)]).unwrap();
+    Bindings::new(config, MockResolver::none()).unwrap().tenants().principal(owner).unwrap()
+}
 
 /// A mock resolver. Each lookup of a name returns its next address list, and the last list repeats.
 pub struct MockResolver(Vec<(&'static str, Mutex<Vec<Vec<IpAddr>>>)>);
@@ -54,9 +68,10 @@ pub fn bindings(config: &str, names: MockResolver) -> Bindings {
 /// A setting that shortens attempts to 300 ms, for tests with unresponsive servers.
 pub const QUICK: &str = "attempt_ms = 300\n";
 
-/// Returns an allow rule for every path of a scheme, host and port.
+/// Returns a rule that allows anyone every operation on every path of a scheme, host and port.
 pub fn allow(scheme: &str, host: &str, port: u16) -> String {
     format!("[[allow]]\nscheme = '{scheme}'\nhost = '{host}'\nport = {port}\npath = '/**'\n")
+        + "tenants = ['*']\noperations = ['read', 'write', 'invoke', 'subscribe']\n"
 }
 
 pub fn alias(host: &str, address: &str) -> String {
@@ -73,18 +88,18 @@ pub fn thing(href: &str, members: &str) -> Thing {
             "properties": {{"p": {{"forms": [{form}]}}}}, "actions": {{"a": {{"forms": [{form}]}}}},
             "events": {{"e": {{"forms": [{form}]}}}}}}"#
     );
-    Thing::parse(description.as_bytes()).unwrap()
+    Thing::parse(description.as_bytes()).unwrap().with_origin(DescriptionOrigin::Owner(principal(OWNER)))
 }
 
-pub async fn read(bindings: &Bindings, thing: &Thing) -> Result<Response, Failure> {
+pub async fn read(bindings: &Bindings, thing: &Thing) -> Result<BindingResponse, Failure> {
     bindings.perform(thing, Operation::ReadProperty, "p", &Input::default(), KEY).await
 }
 
-pub async fn invoke(bindings: &Bindings, thing: &Thing, input: &str) -> Result<Response, Failure> {
+pub async fn invoke(bindings: &Bindings, thing: &Thing, input: &str) -> Result<BindingResponse, Failure> {
     bindings.perform(thing, Operation::InvokeAction, "a", &Input::parse(input.as_bytes()).unwrap(), KEY).await
 }
 
-pub async fn write(bindings: &Bindings, thing: &Thing, data: &str) -> Result<Response, Failure> {
+pub async fn write(bindings: &Bindings, thing: &Thing, data: &str) -> Result<BindingResponse, Failure> {
     let input = Input::parse(format!(r#"{{"data": {data}}}"#).as_bytes()).unwrap();
     bindings.perform(thing, Operation::WriteProperty, "p", &input, KEY).await
 }

@@ -1,6 +1,6 @@
 //! Tests of the HTTP binding against a mock server that records requests.
 use crate::fixtures::{
-    KEY, MockResolver, QUICK, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
+    KEY, MockResolver, QUICK, SERVES, alias, allow, bindings, bindings_in, invoke, message, read, subscribe, thing,
 };
 use pervade_gateway::{FailureCode, limits};
 use std::{
@@ -14,7 +14,7 @@ use tokio::{
 };
 
 /// Starts a server that sends the same response on every connection and forwards the requests to a channel.
-async fn server(response: impl Into<Vec<u8>>) -> (u16, mpsc::Receiver<String>) {
+pub async fn server(response: impl Into<Vec<u8>>) -> (u16, mpsc::Receiver<String>) {
     let (listener, response) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), response.into());
     let port = listener.local_addr().unwrap().port();
     let (recorder, requests) = mpsc::channel(16);
@@ -47,7 +47,7 @@ fn is_complete(request: &[u8]) -> bool {
     body.len() >= length.map_or(0, |length| length.parse().unwrap())
 }
 
-fn ok(body: &str) -> String {
+pub fn ok(body: &str) -> String {
     format!("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
@@ -218,8 +218,8 @@ async fn sends_credentials_only_when_required_and_to_their_host_and_port() {
         + &alias("other.example", "127.0.0.1")
         + &allow("http", "other.example", port)
         + &allow("http", "service.example", other_port);
-    for (kind, user) in [("basic", "user = 'pervade'\n"), ("bearer", ""), ("apikey", "")] {
-        config += &format!("[[credential]]\nhost = 'service.example'\nport = {port}\nkind = '{kind}'\n");
+    for (kind, user) in [("basic", "user = 'pervade'\n"), ("bearer", ""), ("apikey", "header = 'X-Key'\n")] {
+        config += &format!("[[credential]]\n{SERVES}host = 'service.example'\nport = {port}\nkind = '{kind}'\n");
         config += &format!("secret = 'secret'\n{user}");
     }
     let gateway = bindings_in(directory.path(), &config, MockResolver::none());
@@ -228,7 +228,8 @@ async fn sends_credentials_only_when_required_and_to_their_host_and_port() {
         ("basic", "authorization: Basic cGVydmFkZTpzM2NyZXQ=\r\n"),
         ("bearer", "authorization: Bearer s3cret\r\n"),
         ("header", "x-key: s3cret\r\n"),
-        ("query", "GET /?key=s3cret HTTP/1.1\r\n"),
+        // The configuration places the key, not the description.
+        ("query", "x-key: s3cret\r\n"),
     ] {
         let with = |host: &str, port: u16| thing(&href(host, port), &format!(r#", "security": "{security}""#));
         read(&gateway, &with("service.example", port)).await.unwrap();

@@ -1,5 +1,5 @@
 //! Tests of IPFS retrieval from honest and malicious mock gateways, using a multi-block file created by Kubo.
-use crate::fixtures::{MockResolver, alias, allow, bindings};
+use crate::fixtures::{MockResolver, OWNER, alias, allow, bindings, principal};
 use pervade_attestation::{CarReader, Codec, ContentId, CountingMeter, DagPbNode, UnixFsKind, verify_file};
 use pervade_gateway::{Bindings, FailureCode, limits};
 use std::{
@@ -91,16 +91,16 @@ async fn fetches_file_and_proof_by_archive_or_single_blocks() {
         [(with_archives, at(with_archives)), (with_blocks, at(with_blocks)), (with_blocks, at(with_blocks) + "/deep/")]
     {
         let gateway = gateway(&[url], &[port]);
-        let whole = gateway.content(&file.to_bytes(), 0, 0).await.unwrap();
+        let whole = gateway.content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap();
         assert_eq!((whole.data.len(), whole.blocks.len()), (1_026, 6));
         assert!(whole.data.starts_with(b"Lorem ipsum"), "{:?}", String::from_utf8_lossy(&whole.data));
         // Use the CID in text form and a range that spans two blocks.
-        let part = gateway.content(file.to_string().as_bytes(), 250, 20).await.unwrap();
+        let part = gateway.content(principal(OWNER), file.to_string().as_bytes(), 250, 20).await.unwrap();
         assert_eq!(part.data, whole.data[250..270]);
         assert_eq!(part.blocks.len(), 3, "the root and two of the five leaves");
         let proof: Vec<&[u8]> = part.blocks.iter().map(|block| &block[..]).collect();
         assert_eq!(verify_file(&file, 250, 20, &proof, &mut CountingMeter::default()).unwrap(), part.data);
-        let past = gateway.content(&file.to_bytes(), 1_000, 27).await.unwrap_err();
+        let past = gateway.content(principal(OWNER), &file.to_bytes(), 1_000, 27).await.unwrap_err();
         assert_eq!(past.code, FailureCode::Malformed, "{past}");
     }
     assert_eq!(request_count.load(Ordering::Relaxed), 3, "one archive per fetch is enough");
@@ -113,7 +113,7 @@ async fn detects_bit_flips_and_falls_back_to_next_gateway() {
     let honest = archive().0;
     let whole = {
         let (port, _) = server(raw_only(honest.clone())).await;
-        gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await.unwrap()
+        gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap()
     };
     let (good, _) = server(raw_only(honest)).await;
     for block in &whole.blocks {
@@ -122,9 +122,13 @@ async fn detects_bit_flips_and_falls_back_to_next_gateway() {
             let (name, _) = blocks.iter().find(|(_, bytes)| bytes[..] == block[..]).unwrap();
             forged.get_mut(name).unwrap()[index] ^= 1 << (index % 8);
             let (port, _) = server(raw_only(forged)).await;
-            let failure = gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await.unwrap_err();
+            let failure =
+                gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap_err();
             assert_eq!(failure.code, FailureCode::Malformed, "{name} {index}: {failure}");
-            let content = gateway(&[at(port), at(good)], &[port, good]).content(&file.to_bytes(), 0, 0).await.unwrap();
+            let content = gateway(&[at(port), at(good)], &[port, good])
+                .content(principal(OWNER), &file.to_bytes(), 0, 0)
+                .await
+                .unwrap();
             assert_eq!(content, whole);
         }
     }
@@ -133,7 +137,7 @@ async fn detects_bit_flips_and_falls_back_to_next_gateway() {
         let mut forged = ARCHIVE.to_vec();
         forged[index] ^= 0x10;
         let (port, _) = server(move |_, format| (format == "car").then(|| forged.clone())).await;
-        match gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await {
+        match gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await {
             // The flipped bit was in a block of another file.
             Ok(content) => assert_eq!(content, whole, "{index}"),
             Err(failure) => {
@@ -154,7 +158,7 @@ async fn completes_truncated_archive_with_single_blocks() {
             _ => blocks.get(id).cloned(),
         })
         .await;
-        let content = gateway(&[at(port)], &[port]).content(&file.to_bytes(), 0, 0).await.unwrap();
+        let content = gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap();
         assert_eq!(content.data.len(), 1_026, "{kept}");
     }
 }
@@ -171,7 +175,7 @@ async fn enforces_proof_size_limit() {
         )
         .unwrap();
         let (port, _) = server(move |_, format| (format == "raw").then(|| block.clone())).await;
-        let result = gateway(&[at(port)], &[port]).content(&id.to_bytes(), 0, 0).await;
+        let result = gateway(&[at(port)], &[port]).content(principal(OWNER), &id.to_bytes(), 0, 0).await;
         match result {
             Ok(content) => assert_eq!((content.data.len(), bytes), (bytes, limits::CONTENT_BYTES_MAX)),
             Err(failure) => {
@@ -185,11 +189,14 @@ async fn enforces_proof_size_limit() {
 async fn ipfs_gateways_are_subject_to_allow_list() {
     let (_, file) = archive();
     let (port, request_count) = server(|_, _| None).await;
-    let code = |gateway: Bindings| async move { gateway.content(&file.to_bytes(), 0, 0).await.unwrap_err().code };
+    let code = |gateway: Bindings| async move {
+        gateway.content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap_err().code
+    };
     assert_eq!(code(gateway(&[], &[port])).await, FailureCode::NotAllowed);
     assert_eq!(code(gateway(&[at(port)], &[])).await, FailureCode::NotAllowed);
     assert_eq!(request_count.load(Ordering::Relaxed), 0);
     assert_eq!(code(gateway(&[at(port)], &[port])).await, FailureCode::RejectedByThing);
-    let invalid = gateway(&[at(port)], &[port]).content(b"not an identifier", 0, 0).await.unwrap_err();
+    let invalid =
+        gateway(&[at(port)], &[port]).content(principal(OWNER), b"not an identifier", 0, 0).await.unwrap_err();
     assert_eq!(invalid.code, FailureCode::Malformed);
 }

@@ -12,3 +12,5 @@ mod rabbitmq;
 mod servers;
 mod ssrf;
 mod telegrams;
+mod tenants;
+mod wills;

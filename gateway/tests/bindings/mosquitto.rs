@@ -1,8 +1,8 @@
 //! Tests of the MQTT 5 binding against Mosquitto.
 use crate::{
     fixtures::{
-        KEY, MockResolver, QUICK, TcpProxy, alias, allow, bindings, bindings_in, invoke, message, message_with_body,
-        read, subscribe, thing, with_retries, write,
+        KEY, MockResolver, QUICK, SERVES, TcpProxy, alias, allow, bindings, bindings_in, invoke, message,
+        message_with_body, read, subscribe, thing, with_retries, write,
     },
     servers::{Server, free_port, start, tls, trusting},
 };
@@ -174,7 +174,10 @@ async fn sends_bearer_token_as_password() {
         fs::write(directory.path().join("token"), token).unwrap();
         let config = alias(HOST, "127.0.0.1")
             + &allow("mqtt", HOST, broker.port)
-            + &format!("[[credential]]\nhost = '{HOST}'\nport = {}\nkind = 'bearer'\nsecret = 'token'\n", broker.port);
+            + &format!(
+                "[[credential]]\n{SERVES}host = '{HOST}'\nport = {}\nkind = 'bearer'\nsecret = 'token'\n",
+                broker.port
+            );
         bindings_in(directory.path(), &config, MockResolver::none())
     };
     let members = format!(r#", "security": "bearer"{RETAIN}"#);
@@ -195,7 +198,7 @@ async fn reports_wrong_and_missing_credentials() {
     fs::write(directory.path().join("password"), "guess").unwrap();
     let config = alias(HOST, "127.0.0.1")
         + &allow("mqtt", HOST, broker.port)
-        + &format!("[[credential]]\nhost = '{HOST}'\nport = {}\nkind = 'basic'\n", broker.port)
+        + &format!("[[credential]]\n{SERVES}host = '{HOST}'\nport = {}\nkind = 'basic'\n", broker.port)
         + "user = 'pervade'\nsecret = 'password'\n";
     let gateway = bindings_in(directory.path(), &config, MockResolver::none());
     let secured = at(broker.port, "t", r#", "security": "basic""#);

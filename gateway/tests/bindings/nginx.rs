@@ -1,6 +1,6 @@
 //! Tests of the HTTP and HTTPS bindings against nginx.
 use crate::{
-    fixtures::{MockResolver, alias, allow, bindings, bindings_in, invoke, read, thing, with_retries, write},
+    fixtures::{MockResolver, SERVES, alias, allow, bindings, bindings_in, invoke, read, thing, with_retries, write},
     servers::{Server, free_port, start, tls, trusting},
 };
 use pervade_gateway::{Bindings, FailureCode, Thing};
@@ -95,7 +95,7 @@ async fn authenticates_with_basic_credentials() {
         let config = alias(HOST, "127.0.0.1")
             + &allow("http", HOST, port)
             + &format!(
-                "[[credential]]\nhost = '{HOST}'\nport = {port}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n"
+                "[[credential]]\n{SERVES}host = '{HOST}'\nport = {port}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n"
             );
         let gateway = bindings_in(directory.path(), &config, MockResolver::none());
         let result = with_retries(|| async { read(&gateway, &thing).await }).await;

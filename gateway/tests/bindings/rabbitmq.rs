@@ -1,8 +1,8 @@
 //! Tests of the AMQP 0-9-1 binding against RabbitMQ. The broker starts slowly, so each test covers many cases.
 use crate::{
     fixtures::{
-        MockResolver, QUICK, TcpProxy, alias, allow, bindings, bindings_in, invoke, message, message_with_body, read,
-        subscribe, thing, with_retries, write,
+        MockResolver, QUICK, SERVES, TcpProxy, alias, allow, bindings, bindings_in, invoke, message, message_with_body,
+        read, subscribe, thing, with_retries, write,
     },
     servers::{Server, free_port, start, tls, trusting},
 };
@@ -109,7 +109,7 @@ fn gateway(port: u16, more: &str, password: &str) -> Bindings {
         + &alias(HOST, "127.0.0.1")
         + &allow("amqp", HOST, port)
         + &format!(
-            "[[credential]]\nhost = '{HOST}'\nport = {port}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n"
+            "[[credential]]\n{SERVES}host = '{HOST}'\nport = {port}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n"
         );
     bindings_in(directory.path(), &config, MockResolver::none())
 }
@@ -221,7 +221,7 @@ async fn slow_rabbitmq_handles_commands_replies_and_authentication() {
         let config = config
             + &alias(host, "127.0.0.1")
             + &allow("amqps", host, broker.tls_port)
-            + &format!("[[credential]]\nhost = '{host}'\nport = {}\nkind = 'basic'\n", broker.tls_port)
+            + &format!("[[credential]]\n{SERVES}host = '{host}'\nport = {}\nkind = 'basic'\n", broker.tls_port)
             + "user = 'pervade'\nsecret = 'password'\n";
         let thing = thing(
             &format!("amqps://{host}:{}/", broker.tls_port),

@@ -1,4 +1,5 @@
 //! Helpers that start and stop third-party servers.
+use crate::fixtures::SERVES;
 use std::{
     net::TcpListener,
     path::{Path, PathBuf},
@@ -65,7 +66,7 @@ pub fn trusting(host: &str, port: u16, certificate: Option<&str>) -> String {
     if let Some(name) = certificate {
         let file = |kind: &str| tls(&format!("{name}.{kind}")).display().to_string();
         config += &format!(
-            "[[credential]]\nhost = '{host}'\nport = {port}\nkind = 'certificate'\ncertificate = '{}'\nkey = '{}'\n",
+            "[[credential]]\n{SERVES}host = '{host}'\nport = {port}\nkind = 'certificate'\ncertificate = '{}'\nkey = '{}'\n",
             file("pem"),
             file("key")
         );

@@ -1,5 +1,5 @@
 //! Server-side request forgery (SSRF) tests. Every attempt must be rejected without reaching a local listener.
-use crate::fixtures::{MockResolver, alias, allow, bindings, invoke, read, thing};
+use crate::fixtures::{MockResolver, SERVES, alias, allow, bindings, invoke, read, thing};
 use pervade_gateway::{Bindings, FailureCode};
 use std::{
     io::ErrorKind,
@@ -188,7 +188,8 @@ fn gateway(kind: &str, port: u16) -> Bindings {
     let mut names = NAMES.to_vec();
     names.push(("allowed.example", &[&["127.0.0.1"]]));
     let mut config = alias("allowed.example", "127.0.0.1");
-    config += &format!("[[allow]]\nscheme = 'http'\nhost = 'allowed.example'\nport = {port}\npath = '/good/*'\n");
+    config +=
+        &format!("[[allow]]\n{SERVES}scheme = 'http'\nhost = 'allowed.example'\nport = {port}\npath = '/good/*'\n");
     if kind != "list" {
         for scheme in ["http", "https", "coap", "mqtt", "mqtts", "amqp", "amqps"] {
             config += &allow(scheme, "*.evil.example", port);
@@ -247,7 +248,9 @@ async fn terms_cannot_bypass_allow_list() {
     let port = traps.port;
     let mut config = alias("broker.example", "127.0.0.1");
     for (scheme, path) in [("mqtt", "/plant/*"), ("amqp", "/plant/door"), ("amqp", "/plant/events/*")] {
-        config += &format!("[[allow]]\nscheme = '{scheme}'\nhost = 'broker.example'\nport = {port}\npath = '{path}'\n");
+        config += &format!(
+            "[[allow]]\n{SERVES}scheme = '{scheme}'\nhost = 'broker.example'\nport = {port}\npath = '{path}'\n"
+        );
     }
     let gateway = bindings(&config, MockResolver::none());
     for (href, terms) in [

@@ -1,9 +1,9 @@
 //! Tests of encrypted telegrams delivered through Mosquitto.
 use crate::{
-    fixtures::{MockResolver, alias, allow, bindings_in, message, read, subscribe, with_retries, write},
+    fixtures::{MockResolver, SERVES, alias, allow, bindings_in, message, read, subscribe, with_retries, write},
     mosquitto::{Broker, device},
 };
-use alloy_primitives::{Address, hex};
+use alloy_primitives::hex;
 use pervade_gateway::{CIPHER_TERM, DescriptionOrigin, FailureCode, Thing};
 use rumqttc::v5::mqttbytes::QoS;
 use serde_json::json;
@@ -18,10 +18,7 @@ async fn decrypts_telegrams_and_survives_rejected_ones() {
     let (broker, directory) = (Broker::new("allow_anonymous true"), tempfile::tempdir().unwrap());
     std::fs::write(directory.path().join("keys"), "76348799 28F64A24988064A079AA2C807D6102AE").unwrap();
     let source = format!("mqtt://b.example:{}/meter", broker.port);
-    let keys = format!(
-        "[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = '{source}'\nregistered_by = ['{}']",
-        Address::ZERO
-    );
+    let keys = format!("[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = '{source}'\n{SERVES}");
     let config = alias("b.example", "127.0.0.1") + &allow("mqtt", "b.example", broker.port) + &keys;
     let gateway = bindings_in(directory.path(), &config, MockResolver::none());
     let affordance =

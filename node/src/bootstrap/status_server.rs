@@ -8,7 +8,7 @@ use axum::{
     body::Bytes,
     extract::State,
     http::{
-        HeaderMap, StatusCode,
+        HeaderMap, StatusCode, Uri,
         header::{CONTENT_TYPE, HOST},
     },
     response::{IntoResponse, Response},
@@ -17,6 +17,7 @@ use axum::{
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_rpc::{
+    AccessLists,
     clients::{Clients, serve_pages},
     is_host_allowed,
 };
@@ -57,6 +58,7 @@ struct StatusContext {
     chain_id: u64,
     genesis_hash: B256,
     vhosts: Vec<String>,
+    access: AccessLists,
     status: Arc<Mutex<JoinStatus>>,
 }
 
@@ -71,7 +73,8 @@ pub(super) async fn serve(
 ) -> Result<StatusServer, NodeError> {
     let mut handle = StatusServer { shutdown: Shutdown::default(), servers: Vec::new() };
     let (chain_id, genesis_hash, vhosts) = (spec.chain_id(), spec.genesis_hash(), config.http.vhosts.0.clone());
-    let context = Arc::new(StatusContext { chain_id, genesis_hash, vhosts, status });
+    let rpc = config.rpc_config()?;
+    let context = Arc::new(StatusContext { chain_id, genesis_hash, vhosts, access: AccessLists::new(&rpc), status });
     let probes = Router::new().route("/health", get(|| async { "ok\n" })).route(
         "/ready",
         get(|State(context): State<Arc<StatusContext>>| async move {
@@ -81,7 +84,7 @@ pub(super) async fn serve(
     if config.http.enabled {
         let listener = listen((config.http.addr, config.http.port).into(), "JSON-RPC (--http.port)").await?;
         let router = probes.clone().fallback(handle_request).with_state(context.clone());
-        let (clients, shutdown) = (Clients::new(&config.rpc_config()?.limits), handle.shutdown.clone());
+        let (clients, shutdown) = (Clients::new(&rpc.limits), handle.shutdown.clone());
         handle.servers.push(tokio::spawn(async move {
             serve_pages(listener, clients, || router.clone(), shutdown.triggered()).await;
         }));
@@ -100,9 +103,17 @@ async fn listen(address: SocketAddr, name: &str) -> Result<TcpListener, NodeErro
     listener.map_err(|source| NodeError::Serve { what: format!("{name} at {address}"), source })
 }
 
-async fn handle_request(State(context): State<Arc<StatusContext>>, headers: HeaderMap, body: Bytes) -> Response {
+async fn handle_request(
+    State(context): State<Arc<StatusContext>>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     if !is_host_allowed(&context.vhosts, headers.get(HOST).and_then(|host| host.to_str().ok())) {
         return (StatusCode::FORBIDDEN, "invalid host specified: add it to --http.vhosts\n").into_response();
+    }
+    if !context.access.may_read(&uri, &headers) {
+        return (StatusCode::UNAUTHORIZED, "an API key with the read role is required\n").into_response();
     }
     let reply: Value = match serde_json::from_slice(&body) {
         Ok(Value::Array(calls)) if calls.len() > CALLS_MAX => {
@@ -149,12 +160,29 @@ impl StatusContext {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pervade_rpc::{ApiKey, RpcConfig};
+
+    fn context(rpc: &RpcConfig) -> StatusContext {
+        let status = Arc::new(Mutex::new(JoinStatus { number: 256, pieces: 8, done: 2, peers: 3 }));
+        let access = AccessLists::new(rpc);
+        StatusContext { chain_id: 1337, genesis_hash: B256::ZERO, vhosts: Vec::new(), access, status }
+    }
+
+    #[tokio::test]
+    async fn requires_api_key_like_the_full_server() {
+        let key = |role: &str| ApiKey { secret: role.into(), roles: role.parse().unwrap() };
+        let rpc = RpcConfig { keys: vec![key("read"), key("send")], requires_key: true, ..RpcConfig::default() };
+        let context = Arc::new(context(&rpc));
+        for (path, status) in [("/", 401), ("/send", 401), ("/read", 200)] {
+            let body = Bytes::from_static(br#"{"id":1,"method":"pervade_nodeStatus"}"#);
+            let response = handle_request(State(context.clone()), Uri::from_static(path), HeaderMap::new(), body).await;
+            assert_eq!(response.status(), status, "{path}");
+        }
+    }
 
     #[test]
     fn reports_identity_and_progress_and_rejects_state_queries() {
-        let status = JoinStatus { number: 256, pieces: 8, done: 2, peers: 3 };
-        let status = Arc::new(Mutex::new(status));
-        let context = StatusContext { chain_id: 1337, genesis_hash: B256::ZERO, vhosts: Vec::new(), status };
+        let context = context(&RpcConfig::default());
         let call = |method: &str| context.reply(&json!({ "id": 1, "method": method }));
         assert_eq!(call("eth_chainId")["result"], "0x539");
         assert_eq!(call("eth_syncing")["result"]["highestBlock"], "0x100");

@@ -93,8 +93,12 @@ impl Executor {
         Ok(NextHeight { start, pacing, due_s })
     }
 
-    /// Builds a block. Returns `None` if the height is already decided or this node is not a validator.
+    /// Builds a block. Returns `None` if the round is already over or this node is not a validator.
     fn build(&mut self, height: u64, round: u32, budget_ms: u64) -> Result<Option<JobOutcome>, NodeError> {
+        // Requests pile up while blocks take longer than a round. Building them would only delay the current one.
+        if self.view.has_left_round(height, round) {
+            return Ok(None);
+        }
         let head = self.ledger.ledger().head();
         let Some(proposer) = self.account.filter(|_| self.is_next(height)) else { return Ok(None) };
         let attributes = ProposalAttributes {

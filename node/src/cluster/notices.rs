@@ -2,7 +2,7 @@
 use super::view::LocalView;
 use crate::metrics;
 use alloy_primitives::Address;
-use pervade_consensus::{Notice, SigningDisabledReason, Step};
+use pervade_consensus::{Notice, RoundStep, SigningDisabledReason};
 use pervade_rpc::StallStatus;
 
 /// The clock skew above which a warning is logged, in milliseconds. Proposals are rejected when they are one second
@@ -10,11 +10,11 @@ use pervade_rpc::StallStatus;
 const CLOCK_SKEW_WARNING_MS: u64 = 500;
 
 /// Returns the name of a step, as used in the status and in metrics.
-fn step_name(step: Step) -> &'static str {
+fn step_name(step: RoundStep) -> &'static str {
     match step {
-        Step::Propose => "propose",
-        Step::Prevote => "prevote",
-        Step::Precommit => "precommit",
+        RoundStep::Propose => "propose",
+        RoundStep::Prevote => "prevote",
+        RoundStep::Precommit => "precommit",
     }
 }
 

@@ -27,8 +27,8 @@ pub struct LocalView {
     /// The consensus status, which the driver updates.
     consensus: RwLock<ConsensusStatus>,
     peers: RwLock<Vec<PeerStatus>>,
-    /// The trusted and validator peers.
-    protected: RwLock<BTreeSet<PeerId>>,
+    /// The connected trusted peers.
+    trusted: RwLock<BTreeSet<PeerId>>,
     head: AtomicU64,
     highest: AtomicU64,
     starting: AtomicU64,
@@ -103,7 +103,7 @@ impl LocalView {
                 ..Default::default()
             }),
             peers: RwLock::default(),
-            protected: RwLock::default(),
+            trusted: RwLock::default(),
             head: AtomicU64::new(head),
             highest: AtomicU64::new(head),
             starting: AtomicU64::new(head),
@@ -142,18 +142,24 @@ impl LocalView {
         change(&mut self.consensus.write())
     }
 
+    /// Returns whether consensus has moved past this round of this height.
+    pub(super) fn has_left_round(&self, height: u64, round: u32) -> bool {
+        let consensus = self.consensus.read();
+        consensus.height == height && consensus.round > round
+    }
+
     /// Records a new head block.
     pub(super) fn committed(&self, block: &RecoveredBlock) {
         self.head.store(block.number(), Ordering::Relaxed);
         self.update_sync_status();
     }
 
-    /// Updates the sync target from the heads that the connected peers claim. If any trusted or validator peers are
+    /// Updates the sync target from the heads that the connected peers claim. If any trusted peers are
     /// connected, only their heads count.
     pub(super) fn on_peer_heads<'a>(&self, heads: impl Iterator<Item = (&'a PeerId, u64)> + Clone) {
-        let protected = self.protected.read();
+        let trusted_peers = self.trusted.read();
         let trusted: Vec<u64> =
-            heads.clone().filter(|(peer, _)| protected.contains(peer)).map(|(_, head)| head).collect();
+            heads.clone().filter(|(peer, _)| trusted_peers.contains(peer)).map(|(_, head)| head).collect();
         let claims = if trusted.is_empty() { heads.map(|(_, head)| head).collect() } else { trusted };
         self.highest.store(credible_head(claims), Ordering::Relaxed);
         self.update_sync_status();
@@ -171,7 +177,7 @@ impl LocalView {
     }
 
     pub(super) fn set_peers(&self, peers: &[PeerInfo]) {
-        *self.protected.write() = peers.iter().filter(|peer| peer.protected).map(|peer| peer.peer).collect();
+        *self.trusted.write() = peers.iter().filter(|peer| peer.trusted).map(|peer| peer.peer).collect();
         *self.peers.write() = peers
             .iter()
             .map(|peer| PeerStatus {
@@ -269,7 +275,7 @@ fn connection(peer: PeerInfo) -> PeerConnection {
         agent: peer.agent,
         address: peer.address.to_string(),
         is_inbound: peer.direction == Direction::Inbound,
-        is_protected: peer.protected,
+        is_trusted: peer.trusted,
         head: peer.head.number,
     }
 }

@@ -19,7 +19,7 @@ use crate::{
 use alloy_primitives::U256;
 use clap::Args;
 use pervade_chainspec::params;
-use pervade_p2p::{Multiaddr, NetworkConfig};
+use pervade_p2p::{Admission, Multiaddr, NetworkConfig};
 use pervade_rpc::{RpcConfig, RpcLimits};
 use pervade_storage::{HistoryMode, StorageOptions};
 use pervade_txpool::PoolConfig;
@@ -189,6 +189,17 @@ impl GatewaySettings {
     }
 }
 
+impl NetworkSettings {
+    fn admission(&self) -> Result<Admission, NodeError> {
+        let parse = |text: &String| {
+            let reason = format!("`{text}` is not a peer ID; use the part of the peer's address after /p2p/");
+            text.parse().map_err(|_| NodeError::Setting { setting: "allowed-peers", reason })
+        };
+        let allowed = self.allowed_peers.0.iter().map(parse).collect::<Result<_, _>>()?;
+        Ok(if self.closed { Admission::Closed(allowed) } else { Admission::Open })
+    }
+}
+
 impl NodeConfig {
     fn check(&self) -> Result<(), NodeError> {
         let invalid = |setting: &'static str, reason: String| Err(NodeError::Setting { setting, reason });
@@ -218,6 +229,9 @@ impl NodeConfig {
         if !self.gateway.is_enabled() && self.gateway.key.is_some() {
             return invalid("gateway.key", "requires --gateway or --gateway.allow to enable the gateway".into());
         }
+        if self.gateway.allow.0.is_empty() && !self.gateway.tenants.0.is_empty() {
+            return invalid("gateway.tenants", "requires --gateway.allow; a gateway file lists its own tenants".into());
+        }
         if self.network.backfill.is_some() && self.history.chain.is_some() {
             return invalid(
                 "backfill",
@@ -244,6 +258,12 @@ impl NodeConfig {
         if self.rpc.tls_key.is_some() && self.rpc.tls_cert.is_none() {
             return invalid("rpc.tls-key", "requires --rpc.tls-cert".into());
         }
+        if self.rpc.auth && self.rpc.keys.is_none() {
+            return invalid("rpc.auth", "requires --rpc.keys: name the file with the API keys".into());
+        }
+        if !self.network.closed && !self.network.allowed_peers.0.is_empty() {
+            return invalid("allowed-peers", "requires --closed; without it, every peer is allowed".into());
+        }
         if self.log.quiet && self.verbosity.verbosity > 3 {
             return invalid("log.quiet", "conflicts with a --verbosity above 3".into());
         }
@@ -268,6 +288,7 @@ impl NodeConfig {
             external: settings.nat.map(|address| address.0),
             bootnodes: addresses("bootnodes", &settings.bootnodes)?,
             trusted_peers: addresses("trusted-peers", &settings.trusted_peers)?,
+            admission: settings.admission()?,
             max_peers: settings.max_peers,
             discovery: settings.discovery,
             address_book: Some(DataDir::new(datadir).peers()),
@@ -301,6 +322,7 @@ impl NodeConfig {
         let tls = self.rpc.tls_cert.as_deref().map(|certificate| tls::server(certificate, key(certificate)));
         Ok(RpcConfig {
             keys: keys.unwrap_or_default(),
+            requires_key: self.rpc.auth,
             proxies: self.proxies()?,
             tls: tls.transpose()?,
             http: self.http.enabled.then_some(SocketAddr::new(self.http.addr, self.http.port)),
@@ -322,6 +344,21 @@ impl NodeConfig {
                 ..RpcLimits::default()
             },
         })
+    }
+
+    /// Logs a warning for each JSON-RPC server that other hosts can use without an API key.
+    pub(crate) fn warn_if_rpc_is_open(&self) {
+        let (http, ws) = (&self.http, &self.ws);
+        for (server, enabled, address) in [("http", http.enabled, http.addr), ("ws", ws.enabled, ws.addr)] {
+            if enabled && !self.rpc.auth && !address.to_canonical().is_loopback() {
+                tracing::warn!(
+                    server,
+                    %address,
+                    "JSON-RPC is exposed without authentication, so anyone who reaches it can read the chain; set \
+                     --rpc.auth and --rpc.keys"
+                );
+            }
+        }
     }
 
     fn proxies(&self) -> Result<Vec<IpAddr>, NodeError> {

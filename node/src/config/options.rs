@@ -88,6 +88,8 @@ section! {
         /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant. Enables the gateway
         /// without a configuration file [default: none]
         allow: List ["gateway.allow", "PERVADE_GATEWAY_ALLOW", "URLS"] = List::default();
+        /// Accounts whose things may use the URLs of --gateway.allow, or * for anyone [default: none; * with --dev]
+        tenants: List ["gateway.tenants", "PERVADE_GATEWAY_TENANTS", "ACCOUNTS"] = List::default();
     }
     optional {
         /// Run an embedded gateway with this TOML file, which lists its allowed URLs and credentials
@@ -103,6 +105,8 @@ section! {
     /// The peer-to-peer network. Only chains with validators use it, and `--dev` does not.
     NetworkOptions => NetworkSettings (dev)
     switches {
+        /// Accept only --trusted-peers and --allowed-peers, and send nothing to any other peer [default: false]
+        closed ["closed", "PERVADE_CLOSED"] = false;
         /// Exchange peer addresses with other nodes [default: true]
         discovery ["discovery", "PERVADE_DISCOVERY"] = true;
         /// Create and serve snapshots when new nodes request them, and serve backfill requests. A snapshot takes as
@@ -122,6 +126,9 @@ section! {
         bootnodes: List ["bootnodes", "PERVADE_BOOTNODES", "ADDRESSES"] = List::default();
         /// Peers that stay connected and take priority over all others, typically the other validators [default: none]
         trusted_peers: List ["trusted-peers", "PERVADE_TRUSTED_PEERS", "ADDRESSES"] = List::default();
+        /// Peer IDs that may connect with --closed in addition to the trusted peers, typically followers [default:
+        /// none]
+        allowed_peers: List ["allowed-peers", "PERVADE_ALLOWED_PEERS", "IDS"] = List::default();
         /// Maximum number of untrusted peers [default: 50]
         max_peers: usize ["max-peers", "PERVADE_MAX_PEERS", "N"] = PEERS_MAX_DEFAULT;
     }
@@ -208,6 +215,9 @@ section! {
     /// The JSON-RPC limits, client identification and TLS settings.
     RpcOptions => RpcSettings (dev)
     switches {
+        /// Require an API key from --rpc.keys for HTTP, WebSocket and the explorer. Health probes stay open [default:
+        /// false]
+        auth ["rpc.auth", "PERVADE_RPC_AUTH"] = false;
         /// Accept transactions without a chain ID (EIP-155), which are valid on every chain. Multicall3 and CreateX are
         /// deployed with such transactions [default: false; true with --dev]
         allow_unprotected_txs ["rpc.allow-unprotected-txs", "PERVADE_RPC_ALLOW_UNPROTECTED_TXS"] = dev;
@@ -224,7 +234,8 @@ section! {
         proxies: List ["rpc.proxies", "PERVADE_RPC_PROXIES", "ADDRESSES"] = List::default();
     }
     optional {
-        /// File of API keys, one per line. Each key has its own rate limits, regardless of the client's address
+        /// File with one API key per line, followed by its roles: KEY read,send,debug. Each key has its own rate limits,
+        /// regardless of the client's address
         keys: PathBuf ["rpc.keys", "PERVADE_RPC_KEYS", "FILE"];
         /// PEM certificate file. Enables TLS on the HTTP and WebSocket servers
         tls_cert: PathBuf ["rpc.tls-cert", "PERVADE_RPC_TLS_CERT", "FILE"];

@@ -1,5 +1,6 @@
 //! Reads files that contain secrets. Only the owner and the group may have read access to them.
 use crate::NodeError;
+use pervade_rpc::ApiKey;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 /// The forbidden permission bits: any access by others, and write access by the group.
@@ -34,28 +35,35 @@ pub(crate) fn check_mode(file: &Path, field: &'static str) -> Result<(), NodeErr
     Err(invalid(file, field, reason))
 }
 
-/// Reads the JSON-RPC API keys, one per line. Empty lines and lines that start with `#` are ignored.
+/// Reads the JSON-RPC API keys, one per line and each followed by its roles: `KEY read,send`. Empty lines and lines
+/// that start with `#` are ignored.
 ///
 /// # Errors
-/// Returns an error if the file is unreadable or accessible to other users, or if a key is too short or not URL-safe.
-pub fn read_api_keys(file: &Path) -> Result<Vec<String>, NodeError> {
+/// Returns an error if the file is unreadable or accessible to other users, if a key is too short, not URL-safe or
+/// listed twice, or if its roles are invalid.
+pub fn read_api_keys(file: &Path) -> Result<Vec<ApiKey>, NodeError> {
     let text = read_secret(file, "rpc.keys")?;
     let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    lines
-        .map(|(line, number)| {
-            check_api_key(line).map_err(|reason| invalid(file, "rpc.keys", format!("line {number}: {reason}")))
-        })
-        .collect()
+    let mut keys = Vec::new();
+    for (line, number) in lines {
+        let key = parse_api_key(line, &keys);
+        keys.push(key.map_err(|reason| invalid(file, "rpc.keys", format!("line {number}: {reason}")))?);
+    }
+    Ok(keys)
 }
 
-fn check_api_key(key: &str) -> Result<String, String> {
+fn parse_api_key(line: &str, earlier: &[ApiKey]) -> Result<ApiKey, String> {
+    let (key, roles) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+    if earlier.iter().any(|other| other.secret == key) {
+        return Err("the key is listed twice; put all of its roles on one line".into());
+    }
     if key.len() < API_KEY_LENGTH_MIN {
         return Err(format!("a key must have at least {API_KEY_LENGTH_MIN} characters"));
     }
     if !key.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) {
         return Err("a key may only contain letters, digits, - and _".into());
     }
-    Ok(key.to_owned())
+    Ok(ApiKey { secret: key.to_owned(), roles: roles.parse()? })
 }
 
 fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
@@ -65,6 +73,7 @@ fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pervade_rpc::Roles;
 
     fn secret_file(text: &str, mode: u32) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -85,11 +94,20 @@ mod tests {
     }
 
     #[test]
-    fn api_keys_must_be_long_and_url_safe() {
+    fn api_keys_must_be_long_url_safe_and_have_roles() {
         let read = |text: &str| read_api_keys(secret_file(text, 0o600).path());
-        let keys = read("# shop\n0123456789abcdef\n\n  wallet_of-the-fleet  \n").unwrap();
-        assert_eq!(keys, ["0123456789abcdef", "wallet_of-the-fleet"]);
-        assert!(read("0123456789abcde").unwrap_err().to_string().contains("line 1"));
-        assert!(read("0123456789abcdef/").is_err());
+        let keys = read("# shop\n0123456789abcdef read\n\n  wallet_of-the-fleet\tread, send,debug  \n").unwrap();
+        let keys: Vec<_> = keys.iter().map(|key| (key.secret.as_str(), key.roles)).collect();
+        assert_eq!(keys, [("0123456789abcdef", "read".parse().unwrap()), ("wallet_of-the-fleet", Roles::ALL)]);
+        for (text, reason) in [
+            ("0123456789abcde read", "line 1: a key must have at least 16"),
+            ("0123456789abcdef/ read", "line 1: a key may only contain"),
+            ("0123456789abcdef", "line 1: list one or more of the roles"),
+            ("0123456789abcdef read,admin", "line 1: list one or more of the roles"),
+            ("0123456789abcdef read\n0123456789abcdef send", "line 2: the key is listed twice"),
+        ] {
+            let error = read(text).unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
     }
 }

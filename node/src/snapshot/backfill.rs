@@ -135,7 +135,7 @@ impl Backfill {
             let is_due = peer_stats(&peer.peer).retry_at.is_none_or(|time| time <= Instant::now());
             is_due && (peer.head.earliest..=peer.head.number).contains(&number)
         });
-        let best = peers.iter().min_by_key(|peer| (!peer.protected, peer_stats(&peer.peer).waited));
+        let best = peers.iter().min_by_key(|peer| (!peer.trusted, peer_stats(&peer.peer).waited));
         let Some(peer) = best.map(|peer| peer.peer) else {
             sleep(PEER_POLL_INTERVAL).await;
             return Ok(false);

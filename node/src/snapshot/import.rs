@@ -105,7 +105,7 @@ pub fn import(
         if shutdown.is_triggered() {
             return Ok(None);
         }
-        let item = decode(&record).map_err(|error| reader.storage_error(error))?;
+        let item = decode(record.0, &record.1).map_err(|error| reader.storage_error(error))?;
         if let Some(restore) = &restore {
             put(restore, &item).map_err(|error| reader.storage_error(error))?;
         }
@@ -155,7 +155,7 @@ fn walk_to_head(mut walk: HeadWalk<'_>, reader: &mut SnapshotReader<impl Read>) 
 }
 
 /// Decodes a state record without verifying it.
-pub(super) fn decode((kind, content): &(RecordKind, Vec<u8>)) -> Result<StateItem, StorageError> {
+pub(super) fn decode(kind: RecordKind, content: &[u8]) -> Result<StateItem, StorageError> {
     let malformed = |error: alloy_rlp::Error| StorageError::InvalidSnapshot { reason: format!("RLP: {error}") };
     match kind {
         RecordKind::Part => Ok(StateItem::Part(StatePart::decode(content)?)),

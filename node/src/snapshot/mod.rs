@@ -37,7 +37,8 @@ pub use backfill::Backfill;
 pub use export::export;
 pub use file::{RecordKind, SnapshotFile, SnapshotReader, SnapshotWriter};
 pub use import::{Destination, ImportTarget, import};
-pub use join::{JoinStatus, SnapshotJoin};
+pub use join::SnapshotJoin;
+pub use pervade_rpc::JoinStatus;
 pub use store::{PIECE_BYTES, SnapshotStore};
 
 use alloy_primitives::{Address, B256, Bytes, U256};

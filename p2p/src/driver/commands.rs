@@ -22,15 +22,24 @@ impl Driver {
             Command::Counts { reply } => drop(reply.send(self.counts(Instant::now()))),
             Command::AddPeer { peer, address } => {
                 self.book.add(peer, &address, AddressOrigin::Trusted, unix_seconds(), Instant::now());
-                self.swarm.behaviour_mut().gate.trust(peer);
+                self.swarm.behaviour_mut().gate.trust(peer, &address);
                 self.update_fast();
                 self.dial(Instant::now());
             }
             Command::RemovePeer { peer } => {
                 self.book.remove(&peer);
-                self.swarm.behaviour_mut().gate.distrust(&peer);
+                self.swarm.behaviour_mut().gate.trusted.remove(&peer);
                 self.update_fast();
                 self.disconnect(peer);
+            }
+            Command::SetAdmission { admission } => {
+                self.swarm.behaviour_mut().gate.admission = admission;
+                let gate = &self.swarm.behaviour().gate;
+                let removed: Vec<_> =
+                    self.swarm.connected_peers().filter(|peer| !gate.accepts(peer)).copied().collect();
+                for peer in removed {
+                    self.disconnect(peer);
+                }
             }
             Command::Shutdown { reply } => return Some(reply),
         }
@@ -47,7 +56,7 @@ impl Driver {
                 agent: peer.agent.clone(),
                 head: peer.status?.head,
                 score: self.reputation.score(id, now),
-                protected: self.swarm.behaviour().gate.is_protected(id),
+                trusted: self.swarm.behaviour().gate.is_trusted(id),
                 ping_ms: peer.ping.map(|ping| u64::try_from(ping.as_millis()).unwrap_or(u64::MAX)),
                 connected_seconds: now.saturating_duration_since(peer.since).as_secs(),
             })

@@ -9,9 +9,10 @@ use crate::{
     Status,
     address_book::AddressOrigin,
     config::{ip_of, is_dialable},
+    gate::ResolvedAddress,
     limits,
     metrics::count_request,
-    peer_exchange,
+    names, peer_exchange,
     reputation::Offense,
     request::{PEERS, STATUS},
     status::{HandshakeResult, StatusResponse},
@@ -248,12 +249,22 @@ impl Driver {
     pub(super) fn dial(&mut self, now: Instant) {
         let free_slots = self.swarm.behaviour().gate.free_outbound_slots();
         let (peers, gate) = (&self.peers, &self.swarm.behaviour().gate);
-        let due = self.book.due(now, free_slots, |peer| peers.contains_key(peer) || gate.is_banned(peer, now));
-        for (peer, addresses) in due.into_iter().take(limits::CONNECTIONS_PENDING_OUT_MAX) {
+        let skip = |peer: &PeerId| peers.contains_key(peer) || gate.is_banned(peer, now) || !gate.accepts(peer);
+        for (peer, addresses) in self.book.due(now, free_slots.min(limits::CONNECTIONS_PENDING_OUT_MAX), skip) {
+            self.resolve_trusted(&peer);
             let dial = DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).addresses(addresses);
             if let Err(error) = self.swarm.dial(dial.build()) {
                 self.on_dial_error(peer, &error);
             }
+        }
+    }
+
+    /// Looks up the DNS names of a trusted peer, so that the gate reserves handshake slots for its connections.
+    fn resolve_trusted(&mut self, peer: &PeerId) {
+        let capacity = limits::TRUSTED_PEERS_MAX.saturating_sub(self.lookups.len());
+        for address in self.swarm.behaviour().gate.trusted.names(peer).take(capacity).cloned() {
+            self.lookups
+                .spawn(async move { names::ips_of(&address).await.map(|ips| ResolvedAddress { address, ips }) });
         }
     }
 

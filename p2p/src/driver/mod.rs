@@ -3,7 +3,7 @@
 //! ```text
 //!   urgent commands ┐                                   ┌ event queues by priority (never block)
 //!    other commands ┼──► driver ──► swarm ──► peers     │
-//!  head, validators ┘      ▲          │                 │
+//!              head ┘      ▲          │                 │
 //!                          └──────────┴─────────────────┘
 //!  every 500 ms: dial, announce the head, expire handshakes, update scores, save the address book if due
 //! ```
@@ -20,6 +20,7 @@ use crate::{
     behavior::{Protocols, ProtocolsEvent},
     config::peer_of,
     event::{EventSink, queues},
+    gate::ResolvedAddress,
     gossip::GRAYLIST_SCORE,
     handle::{Command, Commands, NetworkCounts, handle},
     limits,
@@ -40,12 +41,12 @@ use libp2p::{
 use peer::ConnectedPeer;
 use requests::{InFlight, PendingRequest};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     num::NonZeroU8,
     sync::atomic::Ordering,
     time::{Duration, Instant, SystemTime},
 };
-use tokio::{sync::oneshot, time::MissedTickBehavior};
+use tokio::{sync::oneshot, task::JoinSet, time::MissedTickBehavior};
 use tracing::{debug, info, warn};
 
 /// The interval of periodic maintenance.
@@ -81,7 +82,8 @@ pub fn start(
         Some(file) => address_file::load(file, now)?,
         None => AddressBook::default(),
     };
-    let mut trusted = BTreeSet::new();
+    let topics = Topics::new(chain.genesis_hash());
+    let mut protocols = Protocols::new(&config, key.public(), &topics)?;
     for (origin, addresses) in
         [(AddressOrigin::Boot, &config.bootnodes), (AddressOrigin::Trusted, &config.trusted_peers)]
     {
@@ -90,16 +92,14 @@ pub fn start(
             if peer != peer_id {
                 book.add(peer, address, origin, 0, now);
                 if origin == AddressOrigin::Trusted {
-                    trusted.insert(peer);
+                    protocols.gate.trust(peer, address);
                 }
             }
         }
     }
-    let topics = Topics::new(chain.genesis_hash());
     let throttle = Throttle::default();
-    throttle.set_fast(trusted.clone());
+    throttle.set_fast(protocols.gate.trusted.ids().collect());
     let transport = transport(&config, &key, throttle.clone())?;
-    let protocols = Protocols::new(&config, key.public(), &topics, trusted)?;
     let settings = swarm::Config::with_tokio_executor()
         .with_dial_concurrency_factor(DIAL_CONCURRENCY)
         .with_idle_connection_timeout(limits::CONNECTION_IDLE_TIMEOUT)
@@ -138,6 +138,7 @@ pub fn start(
         repeats: BTreeMap::new(),
         pending: BTreeMap::new(),
         in_flight: InFlight::default(),
+        lookups: JoinSet::new(),
         last_save: now,
         last_discovery: None,
     };
@@ -164,6 +165,8 @@ struct Driver {
     pending: BTreeMap<(Protocol, libp2p::request_response::OutboundRequestId), PendingRequest>,
     /// The inbound requests in flight.
     in_flight: InFlight,
+    /// The DNS lookups of trusted peers' addresses that are in flight.
+    lookups: JoinSet<Option<ResolvedAddress>>,
     last_save: Instant,
     last_discovery: Option<Instant>,
 }
@@ -186,7 +189,11 @@ impl Driver {
                     let head = *self.commands.head.borrow_and_update();
                     self.status = self.chain.status(head);
                 }
-                Ok(()) = self.commands.protected.changed() => self.update_protected(),
+                Some(lookup) = self.lookups.join_next() => {
+                    if let Ok(Some(resolved)) = lookup {
+                        self.swarm.behaviour_mut().gate.trusted.on_resolved(resolved);
+                    }
+                }
                 _ = tick.tick() => self.tick(Instant::now()),
             }
             self.events.flush();
@@ -306,15 +313,9 @@ impl Driver {
         self.commands.listening.send_replace(self.swarm.listeners().map(with_peer).collect());
     }
 
-    fn update_protected(&mut self) {
-        let protected = self.commands.protected.borrow_and_update().clone();
-        self.swarm.behaviour_mut().gate.protect(protected);
-        self.update_fast();
-    }
-
-    /// Grants the higher bandwidth limit to the protected peers.
+    /// Grants the higher bandwidth limit to the trusted peers.
     fn update_fast(&mut self) {
-        self.throttle.set_fast(self.swarm.behaviour().gate.protected().collect());
+        self.throttle.set_fast(self.swarm.behaviour().gate.trusted.ids().collect());
     }
 
     /// Lowers a peer's score, and bans and disconnects the peer if it reaches the threshold.
@@ -331,10 +332,10 @@ impl Driver {
     }
 
     fn ban(&mut self, peer: PeerId, offense: Offense, now: Instant) {
-        let protected = self.swarm.behaviour().gate.is_protected(&peer);
-        let duration = if protected { self.config.protected_ban } else { self.config.ban };
-        if protected {
-            warn!(%peer, offense = offense.name(), seconds = duration.as_secs(), "banned trusted peer or validator");
+        let trusted = self.swarm.behaviour().gate.is_trusted(&peer);
+        let duration = if trusted { self.config.trusted_ban } else { self.config.ban };
+        if trusted {
+            warn!(%peer, offense = offense.name(), seconds = duration.as_secs(), "banned trusted peer");
         } else {
             info!(%peer, offense = offense.name(), seconds = duration.as_secs(), "banned peer");
         }

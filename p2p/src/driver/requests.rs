@@ -151,7 +151,7 @@ impl Driver {
             return;
         }
         let Some(commands) = self.commands.responses.upgrade() else { return };
-        let is_untrusted = !self.swarm.behaviour().gate.is_protected(&peer);
+        let is_untrusted = !self.swarm.behaviour().gate.is_trusted(&peer);
         if !self.in_flight.admit(protocol, id, peer, is_untrusted) {
             count_request(wire.name, "busy");
             return;

@@ -1,18 +1,22 @@
-//! Connection gating: bans, and limits per node, per peer and per IP address.
+//! Connection gating: admission, bans, and limits per node, per peer and per IP address.
 //!
 //! ```text
-//! pending ──► IP checks: rate, pending count, ban ──► authenticated ──► peer ban ──► protected? ──► accept
-//!                                                                                      │ no
-//!                                                                                      └─► per-IP, inbound and
-//!                                                                                          outbound limits ──► accept
+//! pending ──► free slot reserved for its IP? ──────────────┬──► authenticated ──► peer ban ──► trusted? ──► accept
+//!                │ no                                      │                                      │ no
+//!                └─► shared slots: count, IP ban, IP rate ─┘     admission rule, peer limits ◄────┘
 //! ```
 //!
-//! Trusted peers and validators are *protected*. They do not count toward the limits for untrusted peers, so untrusted
-//! peers can never displace them.
-use crate::{NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
+//! Trusted peers do not count toward the limits for untrusted peers, and their IP addresses have handshake slots of
+//! their own, so untrusted peers can never displace them.
+mod trusted;
+
+pub(crate) use trusted::ResolvedAddress;
+
+use crate::{Admission, NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
+    multiaddr::Protocol,
     swarm::{
         ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent,
         ToSwarm, dummy,
@@ -25,11 +29,12 @@ use std::{
     task::{Context, Poll},
     time::{Duration, Instant},
 };
+use trusted::TrustedPeers;
 
 /// The sustained rate and the burst size of new connections from one IP address.
 const PER_ADDRESS_PER_MINUTE: u32 = 120;
 const PER_ADDRESS_BURST: u32 = 60;
-/// The maximum number of unauthenticated connections from one IP address.
+/// The maximum number of shared handshake slots that one IP address may hold.
 const PENDING_PER_ADDRESS_MAX: usize = 32;
 /// The number of peer bans at one IP address after which the address itself is banned for [`ADDRESS_BAN`].
 const BANS_PER_ADDRESS_MAX: u32 = 4;
@@ -38,6 +43,8 @@ const ADDRESS_BAN: Duration = Duration::from_secs(60);
 /// The reason for rejecting a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectionRejection {
+    #[error("the network is closed, and the peer is neither trusted nor allowed")]
+    Closed,
     #[error("banned")]
     Banned,
     #[error("connection rate limit exceeded for this IP address")]
@@ -59,30 +66,39 @@ struct GatedConnection {
     inbound: bool,
 }
 
+/// The kind of slot that an unauthenticated inbound connection holds. Addresses are keyed by [`network`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HandshakeSlot {
+    /// A slot for the address of a trusted peer. TCP has its own, because the source of a QUIC packet can be forged.
+    Reserved { network: IpAddr, is_tcp: bool },
+    /// A slot that any address can take.
+    Shared { network: Option<IpAddr> },
+}
+
 /// The connection policy, implemented as a libp2p behavior.
 #[derive(Debug)]
 pub(crate) struct Gate {
     inbound_max: usize,
     outbound_max: usize,
     per_address_max: usize,
-    trusted: BTreeSet<PeerId>,
-    protected: BTreeSet<PeerId>,
+    pub(crate) trusted: TrustedPeers,
+    pub(crate) admission: Admission,
     banned: BTreeMap<PeerId, Instant>,
     banned_addresses: BTreeMap<IpAddr, (u32, Instant)>,
     rates: BTreeMap<IpAddr, RateLimiter>,
-    pending_in: BTreeMap<ConnectionId, Option<IpAddr>>,
+    pending_in: BTreeMap<ConnectionId, HandshakeSlot>,
     pending_out: BTreeSet<ConnectionId>,
     connections: BTreeMap<ConnectionId, GatedConnection>,
 }
 
 impl Gate {
-    pub(crate) fn new(config: &NetworkConfig, trusted: BTreeSet<PeerId>) -> Self {
+    pub(crate) fn new(config: &NetworkConfig) -> Self {
         Self {
             inbound_max: config.inbound_max(),
             outbound_max: config.outbound_target(),
             per_address_max: config.max_peers_per_address,
-            trusted,
-            protected: BTreeSet::new(),
+            trusted: TrustedPeers::default(),
+            admission: config.admission.clone(),
             banned: BTreeMap::new(),
             banned_addresses: BTreeMap::new(),
             rates: BTreeMap::new(),
@@ -92,36 +108,26 @@ impl Gate {
         }
     }
 
-    /// Replaces the set of validator peers.
-    pub(crate) fn protect(&mut self, peers: impl IntoIterator<Item = PeerId>) {
-        self.protected = peers.into_iter().take(limits::PROTECTED_PEERS_MAX).collect();
-    }
-
-    pub(crate) fn trust(&mut self, peer: PeerId) {
-        if self.trusted.len() < limits::PROTECTED_PEERS_MAX {
-            self.trusted.insert(peer);
-        }
+    /// Trusts a peer at an address, and lifts its ban.
+    pub(crate) fn trust(&mut self, peer: PeerId, address: &Multiaddr) {
+        self.trusted.add(peer, address);
         self.banned.remove(&peer);
     }
 
-    pub(crate) fn distrust(&mut self, peer: &PeerId) {
-        self.trusted.remove(peer);
+    pub(crate) fn is_trusted(&self, peer: &PeerId) -> bool {
+        self.trusted.contains(peer)
     }
 
-    pub(crate) fn is_protected(&self, peer: &PeerId) -> bool {
-        self.trusted.contains(peer) || self.protected.contains(peer)
-    }
-
-    /// Returns all trusted and validator peers.
-    pub(crate) fn protected(&self) -> impl Iterator<Item = PeerId> + '_ {
-        self.trusted.union(&self.protected).copied()
+    /// Returns whether a peer may be part of this node's network.
+    pub(crate) fn accepts(&self, peer: &PeerId) -> bool {
+        self.is_trusted(peer) || self.admission.accepts(peer)
     }
 
     pub(crate) fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
         self.banned.get(peer).is_some_and(|until| *until > now)
     }
 
-    /// Bans a peer, and also its IP address after too many bans. An address that a protected peer is connected from is
+    /// Bans a peer, and also its IP address after too many bans. An address that a trusted peer is connected from is
     /// never banned.
     pub(crate) fn ban(&mut self, peer: PeerId, address: Option<IpAddr>, duration: Duration, now: Instant) {
         let until = now.checked_add(duration).unwrap_or(now);
@@ -129,9 +135,9 @@ impl Gate {
         self.banned.insert(peer, until);
         let Some(network) = address.map(network) else { return };
         let shared = |connection: &GatedConnection| {
-            connection.address.map(self::network) == Some(network) && self.is_protected(&connection.peer)
+            connection.address.map(self::network) == Some(network) && self.is_trusted(&connection.peer)
         };
-        if self.is_protected(&peer) || self.connections.values().any(shared) {
+        if self.is_trusted(&peer) || self.connections.values().any(shared) {
             return;
         }
         evict_if_full(&mut self.banned_addresses, limits::BANS_MAX, |(_, until)| *until);
@@ -158,7 +164,7 @@ impl Gate {
 
     /// Returns the number of outbound connections to untrusted peers.
     pub(crate) fn outbound_untrusted(&self) -> usize {
-        self.connections.values().filter(|conn| !conn.inbound && !self.is_protected(&conn.peer)).count()
+        self.connections.values().filter(|conn| !conn.inbound && !self.is_trusted(&conn.peer)).count()
     }
 
     /// Returns the number of free outbound slots for untrusted peers.
@@ -172,15 +178,32 @@ impl Gate {
         self.banned_addresses.retain(|_, (count, until)| *count > 0 || *until > now);
     }
 
-    fn admit_pending(&mut self, address: Option<IpAddr>, now: Instant) -> Result<(), ConnectionRejection> {
-        if self.pending_in.len() >= limits::CONNECTIONS_PENDING_IN_MAX {
+    /// Finds a handshake slot for an inbound connection from `remote`.
+    fn admit_pending(&mut self, remote: &Multiaddr, now: Instant) -> Result<HandshakeSlot, ConnectionRejection> {
+        let network = ip_of(remote).map(network);
+        let is_tcp = remote.iter().any(|part| matches!(part, Protocol::Tcp(_)));
+        let trusted = network.filter(|network| self.trusted.has_peer_in(*network));
+        let reserved = trusted.map(|network| HandshakeSlot::Reserved { network, is_tcp });
+        match reserved.filter(|slot| self.holders(*slot) < limits::CONNECTIONS_PENDING_RESERVED) {
+            Some(slot) => Ok(slot),
+            None => self.admit_shared(network, now).map(|()| HandshakeSlot::Shared { network }),
+        }
+    }
+
+    fn holders(&self, slot: HandshakeSlot) -> usize {
+        self.pending_in.values().filter(|held| **held == slot).count()
+    }
+
+    fn admit_shared(&mut self, network: Option<IpAddr>, now: Instant) -> Result<(), ConnectionRejection> {
+        let shared = self.pending_in.values().filter(|slot| matches!(slot, HandshakeSlot::Shared { .. }));
+        if shared.count() >= limits::CONNECTIONS_PENDING_IN_MAX {
             return Err(ConnectionRejection::Pending);
         }
-        let Some(network) = address.map(network) else { return Ok(()) };
+        let Some(network) = network else { return Ok(()) };
         if self.banned_addresses.get(&network).is_some_and(|(_, until)| *until > now) {
             return Err(ConnectionRejection::Banned);
         }
-        if self.pending_in.values().filter(|other| **other == Some(network)).count() >= PENDING_PER_ADDRESS_MAX {
+        if self.holders(HandshakeSlot::Shared { network: Some(network) }) >= PENDING_PER_ADDRESS_MAX {
             return Err(ConnectionRejection::Pending);
         }
         if self.rates.len() >= limits::BANS_MAX && !self.rates.contains_key(&network) {
@@ -200,16 +223,19 @@ impl Gate {
         inbound: bool,
         now: Instant,
     ) -> Result<(), ConnectionRejection> {
+        if !self.accepts(&peer) {
+            return Err(ConnectionRejection::Closed);
+        }
         if self.is_banned(&peer, now) {
             return Err(ConnectionRejection::Banned);
         }
         if self.connections.values().filter(|conn| conn.peer == peer).count() >= limits::CONNECTIONS_PER_PEER_MAX {
             return Err(ConnectionRejection::Peer);
         }
-        if self.is_protected(&peer) {
+        if self.is_trusted(&peer) {
             return Ok(());
         }
-        let untrusted = || self.connections.values().filter(|conn| !self.is_protected(&conn.peer));
+        let untrusted = || self.connections.values().filter(|conn| !self.is_trusted(&conn.peer));
         let network = address.map(network);
         if inbound
             && untrusted().filter(|conn| conn.address.map(self::network) == network).count() >= self.per_address_max
@@ -242,6 +268,7 @@ fn evict_if_full<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, entries_max: usize
 
 fn deny(reason: ConnectionRejection) -> ConnectionDenied {
     count_rejected(match reason {
+        ConnectionRejection::Closed => "closed",
         ConnectionRejection::Banned => "banned",
         ConnectionRejection::AddressRate => "address-rate",
         ConnectionRejection::Pending => "pending",
@@ -262,9 +289,8 @@ impl NetworkBehaviour for Gate {
         _local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
-        let address = ip_of(remote);
-        self.admit_pending(address, Instant::now()).map_err(deny)?;
-        self.pending_in.insert(connection, address.map(network));
+        let slot = self.admit_pending(remote, Instant::now()).map_err(deny)?;
+        self.pending_in.insert(connection, slot);
         Ok(())
     }
 
@@ -287,7 +313,8 @@ impl NetworkBehaviour for Gate {
         _addresses: &[Multiaddr],
         _role: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        if self.pending_out.len() >= limits::CONNECTIONS_PENDING_OUT_MAX {
+        let is_trusted = peer.is_some_and(|peer| self.is_trusted(&peer));
+        if !is_trusted && self.pending_out.len() >= limits::CONNECTIONS_PENDING_OUT_MAX {
             return Err(deny(ConnectionRejection::Pending));
         }
         if let Some(peer) = peer {
@@ -317,6 +344,7 @@ impl NetworkBehaviour for Gate {
                 let inbound = established.endpoint.is_listener();
                 let connection = GatedConnection { peer: established.peer_id, address, inbound };
                 self.connections.insert(established.connection_id, connection);
+                self.trusted.on_connected(&established.peer_id, address);
             }
             FromSwarm::ConnectionClosed(closed) => {
                 self.connections.remove(&closed.connection_id);

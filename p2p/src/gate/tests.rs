@@ -3,11 +3,22 @@ use std::path::PathBuf;
 
 fn gate(max_peers: usize, max_peers_per_address: usize) -> Gate {
     let config = NetworkConfig { max_peers, max_peers_per_address, ..NetworkConfig::new(PathBuf::new()) };
-    Gate::new(&config, BTreeSet::new())
+    Gate::new(&config)
 }
 
 fn ip(last: u8) -> Option<IpAddr> {
     Some(IpAddr::from([192, 0, 2, last]))
+}
+
+fn tcp(last: u8) -> Multiaddr {
+    format!("/ip4/192.0.2.{last}/tcp/1").parse().unwrap()
+}
+
+/// Starts an inbound handshake that never completes.
+fn pend(gate: &mut Gate, remote: &Multiaddr) -> Result<(), ConnectionRejection> {
+    let slot = gate.admit_pending(remote, Instant::now())?;
+    gate.pending_in.insert(ConnectionId::new_unchecked(gate.pending_in.len()), slot);
+    Ok(())
 }
 
 fn connect(gate: &mut Gate, peer: PeerId, address: Option<IpAddr>, inbound: bool) -> Result<(), ConnectionRejection> {
@@ -31,18 +42,62 @@ fn limits_untrusted_peers() {
 }
 
 #[test]
-fn admits_protected_peers_when_slots_are_full() {
+fn admits_trusted_peer_when_slots_are_full() {
     let mut gate = gate(3, 8);
     while connect(&mut gate, PeerId::random(), ip(1), true).is_ok() {}
-    let (validator, trusted) = (PeerId::random(), PeerId::random());
-    gate.protect([validator]);
-    gate.trust(trusted);
-    for peer in [validator, trusted] {
-        assert_eq!(connect(&mut gate, peer, ip(1), true), Ok(()));
+    let peer = PeerId::random();
+    gate.trust(peer, &tcp(1));
+    assert_eq!(connect(&mut gate, peer, ip(1), true), Ok(()));
+    gate.trusted.remove(&peer);
+    assert_eq!(connect(&mut gate, peer, ip(1), true), Err(ConnectionRejection::Full));
+}
+
+#[test]
+fn closed_network_admits_only_trusted_and_allowed_peers() {
+    let (mut gate, [trusted, allowed, outsider]) = (gate(10, 10), [(); 3].map(|()| PeerId::random()));
+    gate.trust(trusted, &tcp(1));
+    gate.admission = Admission::Closed([allowed].into());
+    for inbound in [true, false] {
+        let results = [trusted, allowed, outsider].map(|peer| connect(&mut gate, peer, ip(1), inbound));
+        assert_eq!(results, [Ok(()), Ok(()), Err(ConnectionRejection::Closed)]);
     }
-    gate.protect([]);
-    gate.distrust(&trusted);
-    assert!(!gate.is_protected(&validator) && !gate.is_protected(&trusted));
+}
+
+#[test]
+fn reserves_handshake_slots_for_addresses_of_trusted_peers() {
+    let (mut gate, peer) = (gate(10, 10), PeerId::random());
+    let name: Multiaddr = "/dns/node.example/tcp/1".parse().unwrap();
+    gate.trust(peer, &tcp(201));
+    gate.trust(peer, &name);
+    gate.trusted.on_resolved(ResolvedAddress { address: name, ips: ip(202).into_iter().collect() });
+    gate.trusted.on_connected(&peer, ip(203));
+    for last in 0..200 {
+        let _ = pend(&mut gate, &tcp(last));
+    }
+    assert_eq!(pend(&mut gate, &tcp(200)), Err(ConnectionRejection::Pending));
+    for last in 201..=203 {
+        // Forged QUIC packets take only the slots for QUIC.
+        for remote in [format!("/ip4/192.0.2.{last}/udp/1/quic-v1").parse().unwrap(), tcp(last)] {
+            for _ in 0..limits::CONNECTIONS_PENDING_RESERVED {
+                assert_eq!(pend(&mut gate, &remote), Ok(()), "{remote}");
+            }
+            assert_eq!(pend(&mut gate, &remote), Err(ConnectionRejection::Pending), "{remote}");
+        }
+    }
+}
+
+#[test]
+fn dials_trusted_peer_when_dial_slots_are_full() {
+    let (mut gate, trusted) = (gate(1_000, 10), PeerId::random());
+    gate.trust(trusted, &tcp(1));
+    let mut dial = |id, peer| {
+        gate.handle_pending_outbound_connection(ConnectionId::new_unchecked(id), Some(peer), &[], Endpoint::Dialer)
+            .is_ok()
+    };
+    let limit = limits::CONNECTIONS_PENDING_OUT_MAX;
+    assert!((0..limit).all(|id| dial(id, PeerId::random())));
+    assert!(!dial(limit, PeerId::random()));
+    assert!(dial(limit, trusted));
 }
 
 #[test]
@@ -75,29 +130,22 @@ fn limits_connections_per_peer() {
 #[test]
 fn limits_pending_connections_by_address_rate_and_total() {
     let (mut gate, now) = (gate(100, 100), Instant::now());
-    let mut next = 0;
-    let mut pend = |gate: &mut Gate, address: Option<IpAddr>| {
-        gate.admit_pending(address, now)?;
-        next += 1;
-        gate.pending_in.insert(ConnectionId::new_unchecked(next), address.map(network));
-        Ok(())
-    };
     for _ in 0..PENDING_PER_ADDRESS_MAX {
-        assert_eq!(pend(&mut gate, ip(1)), Ok(()));
+        assert_eq!(pend(&mut gate, &tcp(1)), Ok(()));
     }
-    assert_eq!(pend(&mut gate, ip(1)), Err(ConnectionRejection::Pending));
+    assert_eq!(pend(&mut gate, &tcp(1)), Err(ConnectionRejection::Pending));
     for last in 2.. {
         if gate.pending_in.len() == limits::CONNECTIONS_PENDING_IN_MAX {
             break;
         }
-        assert_eq!(pend(&mut gate, ip(last)), Ok(()));
+        assert_eq!(pend(&mut gate, &tcp(last)), Ok(()));
     }
-    assert_eq!(pend(&mut gate, ip(200)), Err(ConnectionRejection::Pending));
+    assert_eq!(pend(&mut gate, &tcp(200)), Err(ConnectionRejection::Pending));
     gate.pending_in.clear();
     for _ in 0..PER_ADDRESS_BURST {
-        assert_eq!(gate.admit_pending(ip(250), now), Ok(()));
+        assert_eq!(gate.admit_shared(ip(250), now), Ok(()));
     }
-    assert_eq!(gate.admit_pending(ip(250), now), Err(ConnectionRejection::AddressRate));
+    assert_eq!(gate.admit_shared(ip(250), now), Err(ConnectionRejection::AddressRate));
 }
 
 #[test]
@@ -116,17 +164,17 @@ fn ban_expires() {
 fn bans_address_after_many_peer_bans_unless_validator_shares_it() {
     let (mut gate, now) = (gate(10, 10), Instant::now());
     let validator = PeerId::random();
-    gate.protect([validator]);
+    gate.trust(validator, &tcp(9));
     connect(&mut gate, validator, ip(2), true).unwrap();
     for address in [ip(1), ip(2)] {
         for _ in 0..BANS_PER_ADDRESS_MAX {
-            assert_eq!(gate.admit_pending(address, now), Ok(()));
+            assert_eq!(gate.admit_shared(address, now), Ok(()));
             gate.ban(PeerId::random(), address, Duration::from_secs(5), now);
         }
     }
-    assert_eq!(gate.admit_pending(ip(1), now), Err(ConnectionRejection::Banned));
-    assert_eq!(gate.admit_pending(ip(2), now), Ok(()));
-    assert_eq!(gate.admit_pending(ip(1), now + ADDRESS_BAN), Ok(()));
+    assert_eq!(gate.admit_shared(ip(1), now), Err(ConnectionRejection::Banned));
+    assert_eq!(gate.admit_shared(ip(2), now), Ok(()));
+    assert_eq!(gate.admit_shared(ip(1), now + ADDRESS_BAN), Ok(()));
 }
 
 #[test]

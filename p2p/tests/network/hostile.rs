@@ -14,7 +14,7 @@ use std::{
 };
 use tokio::{io::AsyncWriteExt, net::TcpStream, task::JoinHandle};
 
-/// The maximum delay of a message between honest nodes during an attack. It is below the maximum consensus timeout.
+/// The maximum delay of a message between honest nodes during an attack.
 const HONEST_DELAY_MAX: Duration = Duration::from_secs(3);
 const PROTOCOLS: [&str; 8] = [
     "/meshsub/1.2.0",
@@ -41,7 +41,7 @@ fn seeded() -> StdRng {
     StdRng::seed_from_u64(seed)
 }
 
-/// Two honest nodes, the victim and a validator that it protects, which exchange messages continuously.
+/// Two honest nodes, the victim and a validator that it trusts, which exchange messages continuously.
 struct HonestPair {
     address: Multiaddr,
     victim: PeerId,
@@ -54,8 +54,8 @@ struct HonestPair {
 impl HonestPair {
     async fn start() -> Self {
         let (mut victim, mut validator) = (TestNode::start().await, TestNode::start().await);
-        victim.handle.protect([validator.id()].into());
         validator.connect(&mut victim).await;
+        victim.handle.add_peer(validator.tcp()).await.unwrap();
         validator.publish_until_received(Topic::Consensus, b"ready", &mut victim).await;
         let (address, id, handle) = (victim.tcp(), victim.id(), victim.handle.clone());
         let (exchanged, slowest) = (Arc::<AtomicUsize>::default(), Arc::<parking_lot::Mutex<Duration>>::default());

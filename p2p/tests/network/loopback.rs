@@ -1,5 +1,5 @@
 //! Tests with well-behaved nodes on the loopback interface.
-use crate::node::{TestNode, eventually, within};
+use crate::node::{TestNode, eventually, unreachable, within};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
@@ -123,7 +123,7 @@ async fn gossip_works_over_quic() {
     let peers = a.handle.peers().await.unwrap();
     assert_eq!(peers.len(), 1);
     assert!(peers[0].address.to_string().contains("quic-v1"), "{}", peers[0].address);
-    assert!(peers[0].protected && peers[0].score == 0, "{peers:?}");
+    assert!(peers[0].trusted && peers[0].score == 0, "{peers:?}");
     // Peers exchange agent strings after they connect.
     eventually("the peer's agent string is known", || async {
         a.handle.peers().await.unwrap().iter().all(|peer| peer.agent.starts_with("pervade/"))
@@ -267,7 +267,7 @@ async fn rejected_messages_lead_to_temporary_ban() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn admits_validator_when_peer_slots_are_full() {
+async fn admits_trusted_peer_when_peer_slots_are_full() {
     let mut node = TestNode::with(|config| (config.max_peers, config.discovery) = (3, false)).await;
     let mut others = Vec::new();
     for _ in 0..4 {
@@ -279,7 +279,8 @@ async fn admits_validator_when_peer_slots_are_full() {
     }
     // One of the three slots is reserved for outbound connections, so the third untrusted peer is rejected.
     others[2].handle.add_peer(node.tcp()).await.unwrap();
-    node.handle.protect(BTreeSet::from([others[3].id()]));
+    // The node cannot dial this address, so the trusted peer needs an inbound slot.
+    node.handle.add_peer(unreachable("ip4/127.0.0.1", others[3].id())).await.unwrap();
     others[3].handle.add_peer(node.tcp()).await.unwrap();
     node.wait_connected(others[3].id()).await;
     let connected: BTreeSet<_> = node.handle.peers().await.unwrap().into_iter().map(|info| info.peer).collect();

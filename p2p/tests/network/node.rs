@@ -32,6 +32,11 @@ pub fn config(directory: &Path) -> NetworkConfig {
     }
 }
 
+/// Returns an address of `peer` at a port of `host` on which nothing listens.
+pub fn unreachable(host: &str, peer: PeerId) -> Multiaddr {
+    format!("/{host}/tcp/1/p2p/{peer}").parse().unwrap()
+}
+
 pub fn chain(genesis: B256) -> ChainIdentity {
     ChainIdentity::with_forks(CHAIN_ID, genesis, 0, [])
 }

@@ -27,8 +27,8 @@ const CHUNK_BYTES_MAX: usize = DATABASE_VALUE_BYTES_MAX + 64;
 /// A time in Unix milliseconds and a value.
 pub(super) type SeriesEntry = (u64, Bytes);
 
-/// Returns the approximate encoded size of an entry in bytes.
-pub(super) fn entry_bytes((_, value): &SeriesEntry) -> usize {
+/// Returns the approximate encoded size in bytes of an entry with this value.
+pub(super) fn entry_bytes(value: &[u8]) -> usize {
     value.len().saturating_add(5)
 }
 

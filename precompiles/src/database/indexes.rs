@@ -128,7 +128,8 @@ impl Indexes {
         frame: &mut Frame<'_>,
         row: u64,
         change: Span,
-        (before, after): (&[u8], &[u8]),
+        before: &[u8],
+        after: &[u8],
     ) -> Result<()> {
         for index in self.all().filter(|index| index.field.overlaps(change)) {
             let (before, after) = (index.value(before)?, index.value(after)?);
@@ -199,7 +200,8 @@ impl Indexes {
         self,
         frame: &mut Frame<'_>,
         position: u8,
-        (from, to): (U256, U256),
+        from: U256,
+        to: U256,
         last: u64,
         page: Page,
     ) -> Result<(Vec<u64>, U256)> {

@@ -43,7 +43,7 @@ mod units;
 mod values;
 
 pub(crate) use fetch::{content_data, proved_data};
-pub use queries::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, entries, page};
+pub use queries::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery, entries, page};
 
 use crate::{
     Access, Frame, Precompile, PrecompileError,

@@ -174,7 +174,7 @@ pub(super) fn set_writer(
     let position_slot = database.position_slot(frame, table, account)?;
     let position = load(frame, position_slot)?;
     if allowed && position.is_zero() {
-        write_element(frame, first, count, (slots::address_word(account), slots::word(table)))?;
+        write_element(frame, first, count, slots::address_word(account), slots::word(table))?;
         store(frame, position_slot, count.saturating_add(U256::ONE))?;
         store(frame, list, count.saturating_add(U256::ONE))?;
     }
@@ -182,12 +182,13 @@ pub(super) fn set_writer(
         // Move the last element into the gap.
         let last = count.saturating_sub(U256::ONE);
         if position != count {
-            let moved = read_element(frame, first, last)?;
-            write_element(frame, first, position.saturating_sub(U256::ONE), moved)?;
-            let moved_slot = database.position_slot(frame, moved.1.into(), Address::from_word(moved.0.into()))?;
+            let (moved_account, moved_table) = read_element(frame, first, last)?;
+            write_element(frame, first, position.saturating_sub(U256::ONE), moved_account, moved_table)?;
+            let moved_slot =
+                database.position_slot(frame, moved_table.into(), Address::from_word(moved_account.into()))?;
             store(frame, moved_slot, position)?;
         }
-        write_element(frame, first, last, (U256::ZERO, U256::ZERO))?;
+        write_element(frame, first, last, U256::ZERO, U256::ZERO)?;
         store(frame, position_slot, U256::ZERO)?;
         store(frame, list, last)?;
     }
@@ -233,7 +234,7 @@ fn read_element(frame: &mut Frame<'_>, first: U256, position: U256) -> Result<(U
     Ok((load(frame, slot)?, load(frame, slots::offset(slot, 1))?))
 }
 
-fn write_element(frame: &mut Frame<'_>, first: U256, position: U256, (account, table): (U256, U256)) -> Result<()> {
+fn write_element(frame: &mut Frame<'_>, first: U256, position: U256, account: U256, table: U256) -> Result<()> {
     let slot = element(first, position);
     store(frame, slot, account)?;
     store(frame, slots::offset(slot, 1), table)

@@ -32,6 +32,25 @@ pub struct DatabaseRow {
     pub slot: B256,
 }
 
+/// A request for one page of a time series.
+#[derive(Debug, Clone, Copy)]
+pub struct SeriesQuery {
+    /// The ID of the database.
+    pub database: B256,
+    /// The name of the series.
+    pub series: B256,
+    /// The earliest time to include, in Unix milliseconds.
+    pub from_ms: u64,
+    /// The latest time to include, in Unix milliseconds.
+    pub to_ms: u64,
+    /// The cursor of the page, or 0 for the first page.
+    pub cursor: U256,
+    /// Whether entries are returned in descending order of time.
+    pub newest_first: bool,
+    /// The maximum number of entries.
+    pub limit: usize,
+}
+
 /// A page of a series' entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EntriesPage {
@@ -56,7 +75,7 @@ pub struct DatabaseEntry {
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
-pub fn page(frame: &mut Frame<'_>, (database, name): (B256, B256), cursor: U256, limit: usize) -> Result<DatabasePage> {
+pub fn page(frame: &mut Frame<'_>, database: B256, name: B256, cursor: U256, limit: usize) -> Result<DatabasePage> {
     let mut table = Table::find(frame, database, name)?;
     let (keys, next) = table.scan(frame, Page { cursor, limit: U256::from(limit), newest_first: false })?;
     let (count, columns) = (table.count(frame)?, read_columns(frame, &table)?);
@@ -69,19 +88,14 @@ pub fn page(frame: &mut Frame<'_>, (database, name): (B256, B256), cursor: U256,
     Ok(page)
 }
 
-/// Returns up to `limit` entries of a series in an inclusive time range, starting at `cursor` (0 for the first page).
+/// Returns a page of a series' entries in an inclusive time range.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
-pub fn entries(
-    frame: &mut Frame<'_>,
-    (database, name): (B256, B256),
-    times_ms: (u64, u64),
-    (cursor, newest_first): (U256, bool),
-    limit: usize,
-) -> Result<EntriesPage> {
+pub fn entries(frame: &mut Frame<'_>, query: SeriesQuery) -> Result<EntriesPage> {
+    let SeriesQuery { database, series, from_ms, to_ms, cursor, newest_first, limit } = query;
     let page = Page { cursor, limit: U256::from(limit), newest_first };
-    let (found, next) = Series::load(frame, database, name)?.range(frame, times_ms, page)?;
+    let (found, next) = Series::load(frame, database, series)?.range(frame, from_ms, to_ms, page)?;
     let entry = |((time_ms, value), slot): ((u64, Bytes), U256)| DatabaseEntry { time_ms, value, slot: slot.into() };
     Ok(EntriesPage { entries: found.into_iter().map(entry).collect(), next })
 }

@@ -33,7 +33,8 @@ impl Series {
     pub(super) fn range(
         &self,
         frame: &mut Frame<'_>,
-        (from_ms, to_ms): (u64, u64),
+        from_ms: u64,
+        to_ms: u64,
         page: Page,
     ) -> Result<(Vec<LocatedEntry>, U256)> {
         let (mut from_ms, mut to_ms) = (from_ms, to_ms.min(TIME_MAX));

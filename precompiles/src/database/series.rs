@@ -259,7 +259,7 @@ impl Series {
     pub(super) fn append(&mut self, frame: &mut Frame<'_>, entries: impl Iterator<Item = SeriesEntry>) -> Result<()> {
         let mut open: Option<OpenChunk> = None;
         for entry in entries {
-            check(&entry)?;
+            check(entry.0, &entry.1)?;
             // While entries arrive in order, the last chunk is written only once for all of them.
             let mut chunk = match open.take() {
                 Some(open) if open.extends_series(entry.0) => open,
@@ -282,13 +282,14 @@ impl Series {
     pub(super) fn correct(
         &mut self,
         frame: &mut Frame<'_>,
-        (time_ms, index): (u64, u64),
+        time_ms: u64,
+        index: u64,
         value: Option<Bytes>,
     ) -> Result<bool> {
         let Some((mut chunk, index)) = self.find(frame, time_ms, index)? else { return Ok(false) };
         match value {
             Some(value) => {
-                check(&(time_ms, value.clone()))?;
+                check(time_ms, &value)?;
                 if let Some(entry) = chunk.entries.get_mut(index) {
                     entry.1 = value;
                 }
@@ -393,7 +394,7 @@ impl OpenChunk {
         let (mut parts, mut part, mut bytes) = (Vec::new(), (chunk_id, Vec::<SeriesEntry>::new()), 0usize);
         for entry in self.entries {
             let unit = unit_of(entry.0);
-            let length = chunks::entry_bytes(&entry);
+            let length = chunks::entry_bytes(&entry.1);
             if bytes.saturating_add(length) > CHUNK_BYTES && !part.1.is_empty() {
                 let of_unit = part.1.partition_point(|(time_ms, _)| unit_of(*time_ms) < unit);
                 let next = match part.0.unit == unit {
@@ -401,7 +402,7 @@ impl OpenChunk {
                     // The entries that already belong to the new unit move to the new chunk.
                     false => (ChunkId { unit, number: 0 }, part.1.split_off(of_unit)),
                 };
-                bytes = next.1.iter().map(chunks::entry_bytes).fold(0, usize::saturating_add);
+                bytes = next.1.iter().map(|(_, value)| chunks::entry_bytes(value)).fold(0, usize::saturating_add);
                 parts.push(std::mem::replace(&mut part, next));
             }
             bytes = bytes.saturating_add(length);
@@ -412,8 +413,8 @@ impl OpenChunk {
     }
 }
 
-fn check((time_ms, value): &SeriesEntry) -> Result<()> {
-    if *time_ms > chunks::TIME_MAX {
+fn check(time_ms: u64, value: &[u8]) -> Result<()> {
+    if time_ms > chunks::TIME_MAX {
         return Err(limit_exceeded(Limit::EntryTimeMs, chunks::TIME_MAX));
     }
     if value.len() > DATABASE_VALUE_BYTES_MAX {

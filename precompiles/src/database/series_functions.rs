@@ -39,8 +39,7 @@ pub(super) fn append_many(frame: &mut Frame<'_>, call: abi::appendManyCall) -> R
 pub(super) fn correct(frame: &mut Frame<'_>, call: abi::correctCall) -> Result<abi::correctReturn> {
     let abi::correctCall { database, series, timeMs: time_ms, position, value } = call;
     let writable = Database::writable(frame, database, series)?;
-    let entry = (time_ms, position.saturating_to());
-    if !Series::load(frame, database, series)?.correct(frame, entry, Some(value.clone()))? {
+    if !Series::load(frame, database, series)?.correct(frame, time_ms, position.saturating_to(), Some(value.clone()))? {
         return Err(no_value());
     }
     let corrected = || abi::Corrected { database, series, timeMs: time_ms, position, value };
@@ -51,7 +50,7 @@ pub(super) fn correct(frame: &mut Frame<'_>, call: abi::correctCall) -> Result<a
 pub(super) fn remove_entry(frame: &mut Frame<'_>, call: abi::removeEntryCall) -> Result<abi::removeEntryReturn> {
     let abi::removeEntryCall { database, series, timeMs: time_ms, position } = call;
     let writable = Database::writable(frame, database, series)?;
-    if !Series::load(frame, database, series)?.correct(frame, (time_ms, position.saturating_to()), None)? {
+    if !Series::load(frame, database, series)?.correct(frame, time_ms, position.saturating_to(), None)? {
         return Err(no_value());
     }
     emit_removal(frame, &writable, &abi::EntryRemoved { database, series, timeMs: time_ms, position })?;
@@ -61,7 +60,7 @@ pub(super) fn remove_entry(frame: &mut Frame<'_>, call: abi::removeEntryCall) ->
 pub(super) fn range(frame: &mut Frame<'_>, call: abi::rangeCall) -> Result<abi::rangeReturn> {
     let page = Page { cursor: call.cursor, limit: call.limit, newest_first: call.newestFirst };
     let series = Series::load(frame, call.database, call.series)?;
-    let (found, next) = series.range(frame, (call.fromMs, call.toMs), page)?;
+    let (found, next) = series.range(frame, call.fromMs, call.toMs, page)?;
     let (times_ms, values) = found.into_iter().map(|(entry, _)| entry).unzip();
     Ok(abi::rangeReturn { timesMs: times_ms, values, next })
 }

@@ -164,7 +164,7 @@ pub(super) fn find(frame: &mut Frame<'_>, call: abi::findCall) -> Result<abi::fi
     let mut table = Table::find(frame, call.database, call.table)?;
     let last = table.last_number(frame)?;
     let indexes = Indexes::load(frame, table.slot)?;
-    let (numbers, next) = indexes.find(frame, call.index, (call.from, call.to), last, page)?;
+    let (numbers, next) = indexes.find(frame, call.index, call.from, call.to, last, page)?;
     let mut keys = Vec::with_capacity(numbers.len());
     for number in numbers {
         keys.push(table.key(frame, number)?);

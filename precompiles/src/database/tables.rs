@@ -120,7 +120,7 @@ impl Table {
         if row.may_be_indexed(Span::ALL) {
             let before = row.value(frame)?.unwrap_or_default();
             let indexes = Indexes::load(frame, self.slot)?;
-            indexes.change(frame, number_of(&row, key), Span::ALL, (&before[..], &value[..]))?;
+            indexes.change(frame, number_of(&row, key), Span::ALL, &before, value)?;
         }
         let splits = match row.splits() {
             Some(splits) => splits,
@@ -172,7 +172,7 @@ impl Table {
                 }
                 let mut after = before.clone();
                 if field.replace(&mut after, to) {
-                    indexes.change(frame, number_of(&row, key), field, (&before[..], &after[..]))?;
+                    indexes.change(frame, number_of(&row, key), field, &before, &after)?;
                 }
             }
         }

@@ -2,7 +2,6 @@
 use super::ISemantics;
 use crate::{Frame, PrecompileError, PrecompileRevert};
 use alloy_primitives::{B256, U256};
-use pervade_chainspec::params::OBSERVED_AHEAD_MS_MAX;
 use pervade_contracts::IPrecompile::{self, Limit};
 use pervade_semantics::{Error, Meter};
 
@@ -49,24 +48,23 @@ pub(super) fn revert(error: Error) -> PrecompileError {
         Error::InvalidValue { .. } => PrecompileRevert::new(&ISemantics::MalformedPayload { offset: U256::ZERO }),
         Error::Incommensurable { .. } => PrecompileRevert::new(&ISemantics::Incommensurable {}),
         Error::OutOfRange { property, .. } => PrecompileRevert::new(&ISemantics::OutOfRange { property: *property }),
-        // The other limits share one code. Telling them apart by `what` would make its wording part of consensus.
-        Error::LimitExceeded { what, limit: maximum } => {
-            let limit = if *what == CLOCK_SKEW { Limit::ClockSkewMs } else { Limit::Semantics };
-            PrecompileRevert::new(&IPrecompile::LimitExceeded { limit, maximum: U256::from(*maximum) })
+        // The limits share one code. Telling them apart by `what` would make its wording part of consensus.
+        Error::LimitExceeded { limit, .. } => {
+            PrecompileRevert::new(&IPrecompile::LimitExceeded { limit: Limit::Semantics, maximum: U256::from(*limit) })
+        }
+        Error::TimeNotFound => PrecompileRevert::new(&ISemantics::TimeNotFound {}),
+        Error::TimeTooOld { time_ms, tolerance_seconds } => {
+            PrecompileRevert::new(&ISemantics::TimeTooOld { timeMs: *time_ms, toleranceSeconds: *tolerance_seconds })
+        }
+        Error::TimeAhead { tolerance_seconds, .. } => {
+            let maximum = U256::from(tolerance_seconds.saturating_mul(1_000));
+            PrecompileRevert::new(&IPrecompile::LimitExceeded { limit: Limit::ClockSkewMs, maximum })
         }
         Error::Inexact => return PrecompileError::custom(&ISemantics::Inexact {}),
         Error::NoValue => return crate::error::no_value(),
         Error::OutOfWork => return PrecompileError::OutOfGas,
     };
     PrecompileError::Revert(revert.with_diagnostic(error))
-}
-
-/// The marker by which [`revert`] recognizes the error of [`future_time`].
-const CLOCK_SKEW: &str = "milliseconds after the block time";
-
-/// Returns the reason for rejecting a value whose time lies too far in the future.
-pub(crate) fn future_time() -> Error {
-    Error::LimitExceeded { what: CLOCK_SKEW, limit: OBSERVED_AHEAD_MS_MAX }
 }
 
 pub(super) fn unknown_model(model: B256) -> PrecompileError {

@@ -10,7 +10,7 @@ use alloy_sol_types::{SolCall, SolValue};
 use parking_lot::Mutex;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::IPrecompile::Limit;
-use pervade_semantics::{Format, Mapping, Model, limits, prices as work};
+use pervade_semantics::{Format, Mapping, SemanticModel, limits, prices as work};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -30,7 +30,7 @@ static COMPILED: Mutex<MappingCache> = Mutex::new(MappingCache { mappings: BTree
 /// A cache hit must match it, because with state overrides an ID need not be the hash of the stored document.
 #[derive(PartialEq)]
 struct MappingSource {
-    model: Model,
+    model: SemanticModel,
     format: ISemantics::Format,
     program: Bytes,
 }

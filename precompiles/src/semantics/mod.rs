@@ -30,7 +30,6 @@ mod observations;
 mod queries;
 mod responses;
 
-pub(crate) use errors::future_time;
 pub use queries::{StoredMapping, binding, mapping};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 

@@ -8,7 +8,7 @@ use crate::{Frame, PrecompileError, prices};
 use alloy_primitives::B256;
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{Model, Property, ValueKind, prices as work};
+use pervade_semantics::{Property, SemanticModel, ValueKind, prices as work};
 
 /// The IRI and properties of a model. The model's ID is the hash of their ABI encoding.
 type Document = (String, Vec<ISemantics::Property>);
@@ -29,7 +29,7 @@ pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineModelCall) -
     let pairs = call.properties.len().saturating_mul(call.properties.len());
     frame.charge(u64::try_from(pairs).unwrap_or(u64::MAX))?;
     let properties = call.properties.iter().map(property).collect::<Result<_, _>>()?;
-    Model::new(call.iri.clone(), properties).map_err(revert)?;
+    SemanticModel::new(call.iri.clone(), properties).map_err(revert)?;
     store_document(frame, slot, &document)?;
     frame.emit(SEMANTICS_ADDRESS, &ISemantics::ModelDefined { model: id, iri: call.iri })?;
     Ok(id)
@@ -44,10 +44,10 @@ pub(super) fn model_of(
 }
 
 /// Loads the model with this ID.
-pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Model, PrecompileError> {
+pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<SemanticModel, PrecompileError> {
     let (iri, properties) = document(frame, id)?;
     let properties = properties.iter().map(property).collect::<Result<_, _>>()?;
-    Ok(Model::from_validated(iri, properties))
+    Ok(SemanticModel::from_validated(iri, properties))
 }
 
 fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError> {

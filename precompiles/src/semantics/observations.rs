@@ -15,7 +15,7 @@ use alloy_primitives::{B256, Bytes, I256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_semantics::{
-    DecodedPayload, Extracted, Observation, ValueKind, ValueRejected, from_i256,
+    DecodedPayload, Extracted, Observation, TimeSource, ValueKind, ValueRejected, from_i256,
     number::{Decimal, Rounding},
     prices as work, to_i256, ucum,
 };
@@ -25,6 +25,7 @@ const KIND: Field = Field::new(64, 8);
 const EXPONENT: Field = Field::new(72, 8);
 const LENGTH: Field = Field::new(80, 32);
 const TRUST_LEVEL: Field = Field::new(112, 8);
+const TIME_SOURCE: Field = Field::new(120, 8);
 
 /// Decodes a payload. Observations without a timestamp get the block time.
 pub(super) fn normalize(
@@ -132,6 +133,7 @@ fn store_latest(
     let head = EXPONENT.set_u64(head, exponent);
     let head = LENGTH.set_u64(head, u64::try_from(observation.data.len()).unwrap_or(u64::MAX));
     let head = TRUST_LEVEL.set_u64(head, trust_level.into());
+    let head = TIME_SOURCE.set_u64(head, observation.time_source as u64);
     frame.store(SEMANTICS_ADDRESS, slot, head)?;
     frame.store(SEMANTICS_ADDRESS, offset(slot, 1), observation.number.into_raw())?;
     let (was, is) = (LENGTH.get_u64(known), LENGTH.get_u64(head));
@@ -178,6 +180,7 @@ pub(super) fn latest(
     let model = models::load(frame, call.model)?;
     let property = model.properties().iter().find(|property| property.id == call.property);
     let exponent = u8::try_from(EXPONENT.get_u64(head)).unwrap_or_default();
+    let time_source = TimeSource::ALL.get(usize::from(TIME_SOURCE.get(head).byte(0))).ok_or_else(no_value)?;
     Ok(to_abi(Observation {
         subject: call.subject,
         property: call.property,
@@ -187,6 +190,7 @@ pub(super) fn latest(
         data: data.to_vec(),
         unit: property.map(|property| property.unit.clone()).unwrap_or_default(),
         time_ms: TIME.get_u64(head),
+        time_source: *time_source,
     }))
 }
 
@@ -221,6 +225,11 @@ pub(super) fn to_abi(observation: Observation) -> ISemantics::Observation {
         data: observation.data.into(),
         unit: observation.unit,
         timeMs: observation.time_ms,
+        timeSource: match observation.time_source {
+            TimeSource::Payload => ISemantics::TimeSource::Payload,
+            TimeSource::Message => ISemantics::TimeSource::Message,
+            TimeSource::Fallback => ISemantics::TimeSource::Fallback,
+        },
     }
 }
 

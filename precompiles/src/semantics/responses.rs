@@ -17,7 +17,10 @@ use crate::{Frame, PrecompileError, prices};
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolType, SolValue, abi::AbiDecoderConfig, sol_data};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_semantics::{DecodedPayload, Observation, Property, ValueKind, limits::OBSERVATIONS_MAX, prices as work};
+use pervade_semantics::{
+    DecodedPayload, Error, EventTime, Observation, Property, TimeSource, ValueKind, limits::OBSERVATIONS_MAX,
+    prices as work,
+};
 
 /// A compiled mapping that decodes a thing's payloads.
 #[derive(Clone)]
@@ -37,7 +40,7 @@ impl PayloadDecoder {
         self.0.model
     }
 
-    /// Decodes a thing's payload. Observations without a timestamp get `default_time_ms`.
+    /// Decodes a thing's payload, and checks its timestamps against `message_time`.
     ///
     /// # Errors
     /// Reverts if the mapping rejects the payload.
@@ -46,9 +49,31 @@ impl PayloadDecoder {
         frame: &mut Frame<'_>,
         thing: B256,
         payload: &[u8],
+        message_time: EventTime,
+    ) -> Result<DecodedPayload, PrecompileError> {
+        metered(frame, |meter| self.0.mapping.read_message(thing, payload, message_time, meter))
+    }
+
+    /// Decodes a fetched document, whose timestamps may be of any age. Observations without one get `default_time_ms`.
+    ///
+    /// # Errors
+    /// Reverts if the mapping rejects the document.
+    pub(crate) fn read_document(
+        &self,
+        frame: &mut Frame<'_>,
+        subject: B256,
+        document: &[u8],
         default_time_ms: u64,
     ) -> Result<DecodedPayload, PrecompileError> {
-        metered(frame, |meter| self.0.mapping.read(thing, payload, default_time_ms, meter))
+        metered(frame, |meter| self.0.mapping.read(subject, document, default_time_ms, meter))
+    }
+
+    /// Checks the timestamp of an observation that gateways decoded, and returns the time to use.
+    ///
+    /// # Errors
+    /// Returns the reason if the mapping rejects the timestamp.
+    pub(crate) fn check_time(&self, observation: &Observation, message_time: EventTime) -> Result<EventTime, Error> {
+        self.0.mapping.check_time(observation.property, observation.time_ms, message_time)
     }
 
     /// Decodes the `abi.encode(ISemantics.Observation[])` that gateways produced from a payload.
@@ -128,6 +153,7 @@ fn canonical(observed: ISemantics::Observation, properties: &[Property]) -> Opti
         data: observed.data.to_vec(),
         unit: observed.unit,
         time_ms: observed.timeMs,
+        time_source: *TimeSource::ALL.get(usize::from(observed.timeSource as u8))?,
     };
     observation.is_canonical(property).then_some(observation)
 }

@@ -51,7 +51,7 @@ pub(super) fn vote(
     let votes = frame.mapping_of(offset(thing.slot, VOTES), U256::from(thing.generation()))?;
     let message_key = frame.mapping(word(payload_hash), message.mappingId)?;
     if thing.trust_level() == TrustLevel::Quorum {
-        return quorum::vote(frame, votes, voter, message_key);
+        return quorum::vote(frame, votes, voter, message_key, message.observedAtMs);
     }
     let slot = frame.mapping_of(votes, message_key)?;
     let (known, now) = (frame.load(THINGS_ADDRESS, slot)?, frame.call().block_timestamp);

@@ -1,7 +1,8 @@
 //! The prepaid balances that pay for callbacks and triggers. Each is a claim on the wei that the precompile's account
 //! holds.
 //!
-//! `keccak256(account . 3)` holds the free wei in bits 0-127, and the wei reserved for open requests in bits 128-255.
+//! `keccak256(account . 3)` holds the free wei in bits 0-127, and the wei reserved for open requests and for the
+//! deposits of triggers in bits 128-255.
 use super::{BALANCES, IThings, Result, custom};
 use crate::{Frame, error::limit_exceeded, slots::Field};
 use alloy_primitives::{Address, U256};
@@ -20,7 +21,8 @@ pub(super) fn load(frame: &mut Frame<'_>, account: Address) -> Result<(U256, U25
 }
 
 fn set(frame: &mut Frame<'_>, account: Address, free: U256, reserved: U256) -> Result<()> {
-    if free > WEI_MAX || reserved > WEI_MAX {
+    // Limiting the sum ensures that releasing a reservation cannot fail.
+    if free.saturating_add(reserved) > WEI_MAX {
         return Err(limit_exceeded(Limit::Balance, WEI_MAX));
     }
     let slot = frame.mapping_of_account(BALANCES, account)?;
@@ -55,6 +57,15 @@ pub(super) fn take(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result
     let Some(left) = free.checked_sub(wei) else { return Ok(false) };
     set(frame, account, left, reserved)?;
     Ok(true)
+}
+
+/// Pays wei that was debited from a balance to the block's beneficiary.
+pub(super) fn pay_beneficiary(frame: &mut Frame<'_>, wei: U256) -> Result<()> {
+    if wei.is_zero() {
+        return Ok(());
+    }
+    let beneficiary = frame.call().beneficiary;
+    frame.transfer(THINGS_ADDRESS, beneficiary, wei)
 }
 
 /// Moves free wei to the reserved balance.

@@ -5,17 +5,19 @@
 //! ```text
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
-//!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 is a fleet that has had a trigger
+//!       240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
+//!       252 is an instance with grants of its own
 //!   +1  bytes key
 //!   +2  string id
 //!   +3  the blob hash of the description
 //!   +4  address[] assigned gateways
-//!   +5  mapping(address => Grant): bits 0-63 expiry, 64-71 operations, 72-135 generation in which it was granted
+//!   +5  mapping(address => Grant) (grants.rs)
 //!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) bitmap of published sequence numbers
 //!   +7  open requests: bits 0-63 count (requests/list.rs)
 //!   +8  bits 0-31 length of the description
 //!   +9  mapping(address => uint256) number of open requests of each requester
 //!   +10 gateway votes (attestations.rs and quorum.rs; for a fleet, fleets.rs)
+//!   +14 the locks of binding grants (grants.rs)
 //! A fleet also has:
 //!   +11 its fleet number, which changes with each generation
 //!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll
@@ -45,15 +47,13 @@ const REGISTERED: Field = Field::new(232, 8);
 const TRUST_LEVEL: Field = Field::new(240, 8);
 const KIND: Field = Field::new(248, 2);
 const OFFLINE: Field = Field::new(250, 1);
-const WATCHED: Field = Field::new(251, 1);
-const EXPIRY: Field = Field::new(0, 64);
-const OPERATIONS: Field = Field::new(64, 8);
-const GRANT_GENERATION: Field = Field::new(72, 64);
+const HAS_TRIGGERS: Field = Field::new(251, 1);
+const HAS_OWN_GRANTS: Field = Field::new(252, 1);
 pub(super) const KEY: u64 = 1;
 const ID: u64 = 2;
 const DESCRIPTION: u64 = 3;
 pub(super) const GATEWAYS: u64 = 4;
-const GRANTS: u64 = 5;
+pub(super) const GRANTS: u64 = 5;
 pub(super) const SEQUENCES: u64 = 6;
 pub(super) const OPEN_REQUESTS: u64 = 7;
 const DESCRIPTION_BYTES: u64 = 8;
@@ -64,10 +64,9 @@ pub(super) const VOTES: u64 = 10;
 pub(super) const FLEET_NUMBER: u64 = 11;
 pub(super) const ENROLLMENT_QUOTA: u64 = 12;
 pub(super) const PREFIX: u64 = 13;
+pub(super) const LOCKS: u64 = 14;
 /// The gas per word for finding and substituting the placeholders of a Thing Model.
 const MODEL_WORD_GAS: u64 = 300;
-/// The bit of a grant that allows the consumer to watch the thing with triggers.
-pub(super) const WATCH_BIT: u8 = 3;
 
 /// The kind of a registry entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,10 +159,22 @@ impl Thing {
         self.fleet.map(|(name, ..)| name)
     }
 
-    /// Returns the name and generation of an instance's fleet, if a trigger was ever created on the fleet.
-    pub(super) fn watched_fleet(&self) -> Option<(B256, u64)> {
-        let (name, _, head) = self.fleet?;
-        (!WATCHED.get(head).is_zero()).then(|| (name, GENERATION.get_u64(head)))
+    /// Returns the number of a fleet, or of an instance's fleet.
+    pub(super) fn fleet_number(&self, frame: &mut Frame<'_>) -> Result<U256> {
+        match self.kind() {
+            EntryKind::Instance => Ok(OWNER.get(self.head)),
+            _ => frame.load(THINGS_ADDRESS, offset(self.slot, FLEET_NUMBER)),
+        }
+    }
+
+    /// Returns whether any active or suspended trigger watches this very entry.
+    pub(super) fn has_triggers(&self) -> bool {
+        HAS_TRIGGERS.is_set(self.head)
+    }
+
+    /// Returns whether an instance has ever had a grant of its own in this generation.
+    pub(super) fn has_own_grants(&self) -> bool {
+        HAS_OWN_GRANTS.is_set(self.head)
     }
 
     /// Returns the entry that holds the owner, gateways and minimum trust level: the fleet for an instance, otherwise
@@ -222,7 +233,7 @@ impl Thing {
         let named: Vec<_> =
             fleet::variables(&fleet_id, &model).into_iter().zip(values.iter().map(String::as_str)).collect();
         let id = fleet::instance_id(&fleet_id, &named).map_err(PrecompileError::internal)?;
-        let description = fleet::describe(&model, (&fleet_id, &id), &named).map_err(PrecompileError::internal)?;
+        let description = fleet::describe(&model, &fleet_id, &id, &named).map_err(PrecompileError::internal)?;
         Ok((id, description.into_bytes().into()))
     }
 
@@ -272,38 +283,6 @@ impl Thing {
         read_accounts(frame, slot)
     }
 
-    /// Returns whether an account is the owner or has an unexpired grant for the operation with this bit.
-    pub(super) fn allows(&self, frame: &mut Frame<'_>, consumer: Address, bit: u8) -> Result<bool> {
-        if consumer == self.owner() {
-            return Ok(true);
-        }
-        let (operations, expiry) = self.grant(frame, consumer)?;
-        let has = operations & 1u8.checked_shl(u32::from(bit)).unwrap_or_default() != 0;
-        Ok(has && frame.call().block_timestamp <= expiry)
-    }
-
-    /// Returns the operations and expiry of an account's grant. An instance falls back to the grant on its fleet.
-    pub(super) fn grant(&self, frame: &mut Frame<'_>, consumer: Address) -> Result<(u8, u64)> {
-        let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
-        let grant = frame.load(THINGS_ADDRESS, slot)?;
-        if GRANT_GENERATION.get_u64(grant) != self.generation() {
-            return if self.fleet.is_some() { self.settings().grant(frame, consumer) } else { Ok((0, 0)) };
-        }
-        Ok((OPERATIONS.get(grant).byte(0), EXPIRY.get_u64(grant)))
-    }
-
-    pub(super) fn set_grant(
-        &self,
-        frame: &mut Frame<'_>,
-        consumer: Address,
-        operations: u8,
-        expiry: u64,
-    ) -> Result<()> {
-        let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
-        let word = OPERATIONS.set_u64(EXPIRY.set_u64(U256::ZERO, expiry), operations.into());
-        frame.store(THINGS_ADDRESS, slot, GRANT_GENERATION.set_u64(word, self.generation()))
-    }
-
     /// Registers the next generation of a single thing or a fleet.
     pub(super) fn register(
         &mut self,
@@ -322,7 +301,7 @@ impl Thing {
         if self.generation() > 0 {
             frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
         }
-        let number = frame.load(THINGS_ADDRESS, offset(fleet.slot, FLEET_NUMBER))?;
+        let number = fleet.fleet_number(frame)?;
         self.set_head(frame, OWNER.set(self.next_generation(EntryKind::Instance, IThings::KeyType::None), number))
     }
 
@@ -334,7 +313,7 @@ impl Thing {
     pub(super) fn retire(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         write_accounts(frame, offset(self.slot, GATEWAYS), &[])?;
         if self.kind() == EntryKind::Fleet {
-            let number = frame.load(THINGS_ADDRESS, offset(self.slot, FLEET_NUMBER))?;
+            let number = self.fleet_number(frame)?;
             let numbered = frame.mapping_of(FLEETS, number)?;
             frame.store(THINGS_ADDRESS, numbered, U256::ZERO)?;
             frame.store(THINGS_ADDRESS, offset(self.slot, ENROLLMENT_QUOTA), U256::ZERO)?;
@@ -358,8 +337,12 @@ impl Thing {
         self.set_head(frame, OFFLINE.set_u64(self.head, is_offline.into()))
     }
 
-    pub(super) fn set_watched(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        self.set_head(frame, WATCHED.set_u64(self.head, 1))
+    pub(super) fn set_has_triggers(&mut self, frame: &mut Frame<'_>, has_triggers: bool) -> Result<()> {
+        self.set_head(frame, HAS_TRIGGERS.set_u64(self.head, has_triggers.into()))
+    }
+
+    pub(super) fn set_has_own_grants(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.set_head(frame, HAS_OWN_GRANTS.set_u64(self.head, 1))
     }
 
     pub(super) fn set_values(&self, frame: &mut Frame<'_>, name: B256, values: &[String]) -> Result<()> {

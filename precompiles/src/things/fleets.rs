@@ -4,6 +4,7 @@ use super::{
     FLEET_COUNT, FLEETS, IThings, Result, TrustLevel, custom,
     entry::{ENROLLMENT_QUOTA, EntryKind, FLEET_NUMBER, PREFIX, Thing, VOTES},
     quorum, registry,
+    triggers::changes,
 };
 use crate::{
     Frame, PrecompileError,
@@ -103,13 +104,19 @@ pub(super) fn enroll(frame: &mut Frame<'_>, call: IThings::enrollCall) -> Result
             names.push(B256::ZERO);
             continue;
         }
-        if !instance.is_registered() {
+        let is_changed = instance.is_registered() && instance.values(frame)? != *values;
+        if is_changed {
+            instance.check_unlocked(frame)?;
+        } else if !instance.is_registered() {
             instance.join(frame, &entry)?;
             let generation = instance.generation();
             frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id, generation })?;
         }
         instance.set_values(frame, name, values)?;
         frame.emit(THINGS_ADDRESS, &IThings::Enrolled { thing: name, fleet: call.fleet })?;
+        if is_changed {
+            changes::reconfigured(frame, name, &instance)?;
+        }
         names.push(name);
     }
     Ok(names)

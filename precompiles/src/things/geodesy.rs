@@ -12,7 +12,7 @@ use alloy_primitives::{I256, U256};
 /// The number of fractional bits of sines and of angles in radians.
 const SCALE_BITS: u32 = 52;
 /// 180 degrees in units of 1e-7 degrees.
-const DEGREES_180: i64 = 1_800_000_000;
+pub(super) const DEGREES_180: i64 = 1_800_000_000;
 /// Pi with [`SCALE_BITS`] fractional bits.
 const PI: i64 = 14_148_475_504_056_881;
 /// The semi-major axis of WGS 84 in micrometers.
@@ -22,9 +22,16 @@ const ECCENTRICITY_SQUARED: i64 = 30_148_807_229_077;
 
 /// A point on the ellipsoid, in units of 1e-7 degrees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Position {
+pub(crate) struct Position {
     pub(super) latitude: i64,
     pub(super) longitude: i64,
+}
+
+/// The length of 1e-7 degrees of longitude and of latitude at some position, in nanometers.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Scale {
+    pub(super) east_nm: i128,
+    pub(super) north_nm: i128,
 }
 
 impl Position {
@@ -49,21 +56,41 @@ impl Position {
         micrometers / 1_000
     }
 
+    /// Returns the local scale, which follows from the ellipsoid's two radii of curvature.
+    pub(super) fn scale(self) -> Scale {
+        let (sin_lat, cos_lat) = sine_cosine(self.latitude);
+        let (normal, below) = (normal_um(sin_lat), flattening_term(sin_lat));
+        let polar = scaled(normal, one().saturating_sub(ECCENTRICITY_SQUARED.into()));
+        let meridional = polar.saturating_mul(one()).checked_div(below).unwrap_or(polar);
+        let arc_nm = |radius_um: i128| {
+            scaled(radius_um.saturating_mul(1_000), PI.into()).checked_div(DEGREES_180.into()).unwrap_or_default()
+        };
+        Scale { east_nm: arc_nm(scaled(normal, cos_lat)), north_nm: arc_nm(meridional) }
+    }
+
     /// Returns the Earth-centered Cartesian coordinates in micrometers.
     fn cartesian_um(self) -> [i128; 3] {
         let (sin_lat, cos_lat) = sine_cosine(self.latitude);
         let (sin_lon, cos_lon) = sine_cosine(self.longitude);
-        let sin_squared = scaled(sin_lat, sin_lat);
-        let below = one().saturating_sub(scaled(ECCENTRICITY_SQUARED.into(), sin_squared));
-        // The square root halves the number of fractional bits, so double them first.
-        let root = u128::try_from(below).unwrap_or_default().wrapping_shl(SCALE_BITS).isqrt();
-        let root = i128::try_from(root).unwrap_or(i128::MAX);
-        let axis = i128::from(SEMI_MAJOR_AXIS_UM);
-        let normal = axis.saturating_mul(one()).checked_div(root).unwrap_or(axis);
+        let normal = normal_um(sin_lat);
         let across = scaled(normal, cos_lat);
         let polar = scaled(normal, one().saturating_sub(ECCENTRICITY_SQUARED.into()));
         [scaled(across, cos_lon), scaled(across, sin_lon), scaled(polar, sin_lat)]
     }
+}
+
+/// Returns 1 - e^2 sin^2 for the sine of a latitude.
+fn flattening_term(sin_lat: i128) -> i128 {
+    one().saturating_sub(scaled(ECCENTRICITY_SQUARED.into(), scaled(sin_lat, sin_lat)))
+}
+
+/// Returns the radius of curvature in the prime vertical, N, in micrometers.
+fn normal_um(sin_lat: i128) -> i128 {
+    // The square root halves the number of fractional bits, so double them first.
+    let root = u128::try_from(flattening_term(sin_lat)).unwrap_or_default().wrapping_shl(SCALE_BITS).isqrt();
+    let root = i128::try_from(root).unwrap_or(i128::MAX);
+    let axis = i128::from(SEMI_MAJOR_AXIS_UM);
+    axis.saturating_mul(one()).checked_div(root).unwrap_or(axis)
 }
 
 fn one() -> i128 {
@@ -166,6 +193,18 @@ mod tests {
                 "seed {seed}: {from:?} {to:?} {found} {expected}"
             );
             assert_eq!(from.chord_mm(to), to.chord_mm(from));
+        }
+    }
+
+    #[test]
+    fn local_scale_matches_geographiclib() {
+        for latitude in [-89.0, -45.0, 0.0, 23.5, 63.4] {
+            let scale = position(latitude, 10.0).scale();
+            let north: f64 = Geodesic::wgs84().inverse(latitude, 10.0, latitude + 1e-4, 10.0);
+            let east: f64 = Geodesic::wgs84().inverse(latitude, 10.0, latitude, 10.0 + 1e-4);
+            for (found_nm, expected) in [(scale.north_nm, north), (scale.east_nm, east)] {
+                assert!((found_nm as f64 / 1e6 - expected).abs() < 1e-4, "{latitude}: {found_nm} {expected}");
+            }
         }
     }
 

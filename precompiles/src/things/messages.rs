@@ -6,10 +6,10 @@
 use super::{
     IThings, Result, TrustLevel, attestations, custom,
     entry::{SEQUENCES, Thing},
-    observations::{ThingObservations, latest_ms, load_decoder},
+    observations::{ThingObservations, latest_ms, load_decoder, message_time},
     quorum::{Accepted, Voter},
     signatures::{digest_in, signed_by},
-    triggers,
+    triggers::{AcceptedMessage, Inbox},
 };
 use crate::{
     Frame, PrecompileError,
@@ -52,17 +52,25 @@ impl Rejection {
     }
 }
 
-pub(super) fn publish(frame: &mut Frame<'_>, call: IThings::publishCall) -> Result<IThings::publishReturn> {
-    match Batch::default().accept(frame, &call.message)? {
+pub(super) fn publish(
+    frame: &mut Frame<'_>,
+    call: IThings::publishCall,
+    inbox: &mut Inbox,
+) -> Result<IThings::publishReturn> {
+    match Batch::new(inbox).accept(frame, &call.message)? {
         None => Ok(IThings::publishReturn {}),
         Some(rejection) => Err(rejection.error(&call.message)),
     }
 }
 
-pub(super) fn publish_batch(frame: &mut Frame<'_>, call: IThings::publishBatchCall) -> Result<Vec<u16>> {
+pub(super) fn publish_batch(
+    frame: &mut Frame<'_>,
+    call: IThings::publishBatchCall,
+    inbox: &mut Inbox,
+) -> Result<Vec<u16>> {
     check_limit(Limit::BatchItems, call.messages.len(), BATCH_MESSAGES_MAX)?;
     let mut codes = Vec::with_capacity(call.messages.len());
-    let mut batch = Batch::default();
+    let mut batch = Batch::new(inbox);
     for message in &call.messages {
         let code = batch.accept(frame, message)?.map_or(0, |rejection| rejection as u16);
         if code != 0 {
@@ -101,15 +109,19 @@ pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) ->
 }
 
 /// Caches the data that the messages of one call share, so that it is loaded and paid for once.
-#[derive(Default)]
-struct Batch {
+struct Batch<'a> {
+    inbox: &'a mut Inbox,
     decoders: BTreeMap<B256, Option<PayloadDecoder>>,
     keys: BTreeMap<B256, Option<PublicKey>>,
     /// The caller's voting rights, keyed by the slot of the thing or of its fleet.
     voters: BTreeMap<U256, Option<Voter>>,
 }
 
-impl Batch {
+impl<'a> Batch<'a> {
+    fn new(inbox: &'a mut Inbox) -> Self {
+        Self { inbox, decoders: BTreeMap::new(), keys: BTreeMap::new(), voters: BTreeMap::new() }
+    }
+
     /// Processes one message and returns the reason if it is rejected. A rejected message writes nothing except a
     /// gateway's vote.
     fn accept(&mut self, frame: &mut Frame<'_>, message: &IThings::Message) -> Result<Option<Rejection>> {
@@ -153,14 +165,7 @@ impl Batch {
         frame.store(THINGS_ADDRESS, slot, seen | bit)?;
         let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
         frame.emit(THINGS_ADDRESS, &event)?;
-        record_and_evaluate(
-            frame,
-            thing,
-            message,
-            decoded.as_ref(),
-            Accepted::at(message.observedAtMs),
-            TrustLevel::Device,
-        )?;
+        self.record(frame, thing, message, decoded.as_ref(), Accepted::at(message.observedAtMs), TrustLevel::Device)?;
         Ok(None)
     }
 
@@ -193,8 +198,32 @@ impl Batch {
             Payload::Rejected => return Ok(Some(Rejection::Payload)),
         };
         frame.emit(THINGS_ADDRESS, &event(thing.trust_level()))?;
-        record_and_evaluate(frame, thing, message, decoded.as_ref(), accepted, thing.trust_level())?;
+        self.record(frame, thing, message, decoded.as_ref(), accepted, thing.trust_level())?;
         Ok(None)
+    }
+
+    /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
+    fn record(
+        &mut self,
+        frame: &mut Frame<'_>,
+        mut thing: Thing,
+        message: &IThings::Message,
+        decoded: Option<&ThingObservations>,
+        Accepted { time_ms, is_late }: Accepted,
+        trust_level: TrustLevel,
+    ) -> Result<()> {
+        let (name, mapping) = (message.thing, message.mappingId);
+        let offline = mapping == OFFLINE_MAPPING;
+        if offline != thing.is_offline() && !is_late {
+            thing.set_offline(frame, offline)?;
+            frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: name, offline })?;
+        }
+        if let Some(decoded) = decoded {
+            decoded.record(frame, name, trust_level)?;
+        }
+        let time_ms = message_time(frame, time_ms).ms;
+        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
+        Ok(())
     }
 
     /// Decodes the payload of a message with its mapping.
@@ -212,14 +241,8 @@ impl Batch {
         let Some(decoder) = cached(&mut self.decoders, mapping, || load_decoder(frame, mapping))? else {
             return Ok(Payload::Rejected);
         };
-        let decoded = ThingObservations::read_with(
-            frame,
-            message.thing,
-            decoder.clone(),
-            &message.payload,
-            payload_hash,
-            time_ms,
-        )?;
+        let decoded =
+            ThingObservations::read(frame, message.thing, decoder.clone(), &message.payload, payload_hash, time_ms)?;
         Ok(decoded.map_or(Payload::Rejected, Payload::Decoded))
     }
 }
@@ -239,27 +262,6 @@ fn cached<K: Ord, V>(known: &mut BTreeMap<K, V>, key: K, load: impl FnOnce() -> 
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => entry.insert(load()?),
     })
-}
-
-/// Updates the thing's presence, stores the message's observations and evaluates the thing's triggers.
-fn record_and_evaluate(
-    frame: &mut Frame<'_>,
-    mut thing: Thing,
-    message: &IThings::Message,
-    decoded: Option<&ThingObservations>,
-    Accepted { time_ms, is_late }: Accepted,
-    trust_level: TrustLevel,
-) -> Result<()> {
-    let offline = message.mappingId == OFFLINE_MAPPING;
-    if offline != thing.is_offline() && !is_late {
-        thing.set_offline(frame, offline)?;
-        frame.emit(THINGS_ADDRESS, &IThings::PresenceChanged { thing: message.thing, offline })?;
-    }
-    let reporter = triggers::ReportingThing::new(message.thing, thing);
-    triggers::published(frame, &reporter, time_ms, trust_level)?;
-    let Some(decoded) = decoded else { return Ok(()) };
-    let observations = decoded.record(frame, message.thing, trust_level)?;
-    triggers::observe(frame, &reporter, &observations, trust_level)
 }
 
 fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! publish --> messages --> observations --> triggers --.
-//!                           time --> wheel -------------+--> queue --> end-of-block phase --> contract
-//! request --> report (aggregation) ---------------------'
+//!                           time --> wheel ------------+--> queue --> end-of-block phase --> contract
+//! request --> report (aggregation) --------------------'
 //! ```
 //!
 //! The account's storage follows Solidity's layout:
@@ -16,9 +16,9 @@
 //! 3     mapping(address => Balance)                             balances.rs
 //! 4-7   the queue of scheduled calls                            queue.rs
 //! 8-9   the timer wheel                                         wheel.rs
-//! 10    mapping(thing => mapping(generation => mapping(model => mapping(property => Watchers))))
-//! 11    mapping(thing => mapping(generation => Position))       triggers/
-//! 12    mapping(thing => mapping(generation => mapping(thing => uint64 encounter time in Unix ms)))
+//! 10    mapping(thing => mapping(generation => TriggerList))    triggers/
+//! 11    mapping(fleet number => uint256[] instance triggers)    triggers/
+//! 12    mapping(fleet number => uint32 revision)                triggers/
 //! 13    uint256 number of requests; IDs start at 1
 //! 14    mapping(uint256 => Request)                             requests/
 //! 15    mapping(address => uint256 open requests)
@@ -34,6 +34,7 @@ mod description;
 mod entry;
 mod fleets;
 mod geodesy;
+mod grants;
 mod messages;
 mod observations;
 mod price;
@@ -52,7 +53,6 @@ mod triggers;
 mod wheel;
 
 pub use description::check as check_description;
-pub use observations::Observation;
 pub use queries::{
     RequestRecord, ThingRecord, described_at, next_due_time, request, requests, requests_of_gateway, thing,
 };
@@ -60,7 +60,7 @@ pub use queue::ScheduledCall;
 pub use requests::ContentRange;
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
-pub use triggers::{ReportingThing, observe};
+pub use triggers::evaluation_gas;
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};
@@ -82,9 +82,9 @@ const PAYERS: U256 = slot(6);
 const PAYER_ITEMS: U256 = slot(7);
 const WHEEL: U256 = slot(8);
 const BUCKETS: U256 = slot(9);
-const WATCHERS: U256 = slot(10);
-const POSITIONS: U256 = slot(11);
-const ENCOUNTERS: U256 = slot(12);
+const TRIGGER_LISTS: U256 = slot(10);
+const INSTANCE_TRIGGERS: U256 = slot(11);
+const FLEET_REVISIONS: U256 = slot(12);
 const REQUEST_COUNT: U256 = slot(13);
 const REQUESTS: U256 = slot(14);
 const OPEN_REQUESTS_OF: U256 = slot(15);
@@ -119,10 +119,13 @@ impl Precompile for Things {
             abi::assignGatewaysCall::SELECTOR => frame.dispatch(Write, registry::assign_gateways),
             abi::setMinTrustLevelCall::SELECTOR => frame.dispatch(Write, registry::set_min_trust_level),
             abi::minTrustLevelOfCall::SELECTOR => frame.dispatch(View, registry::trust_level_of),
-            abi::grantCall::SELECTOR => frame.dispatch(Write, registry::grant),
+            abi::grantCall::SELECTOR => frame.dispatch(Write, grants::grant),
+            abi::grantBindingCall::SELECTOR => frame.dispatch(Write, grants::grant_binding),
+            abi::releaseBindingCall::SELECTOR => frame.dispatch(Write, grants::release_binding),
+            abi::boundUntilCall::SELECTOR => frame.dispatch(View, grants::bound_until),
             abi::thingOfCall::SELECTOR => frame.dispatch(View, registry::thing_of),
             abi::gatewaysOfCall::SELECTOR => frame.dispatch(View, registry::gateways_of),
-            abi::grantOfCall::SELECTOR => frame.dispatch(View, registry::grant_of),
+            abi::grantOfCall::SELECTOR => frame.dispatch(View, grants::grant_of),
             abi::registerFleetCall::SELECTOR => frame.dispatch(Write, fleets::register),
             abi::enrollCall::SELECTOR => frame.dispatch(Write, fleets::enroll),
             abi::setEnrollmentQuotaCall::SELECTOR => frame.dispatch(Write, fleets::set_enrollment_quota),
@@ -133,22 +136,21 @@ impl Precompile for Things {
             abi::requestCall::SELECTOR => frame.dispatch(Payable, requests::request),
             abi::cancelCall::SELECTOR => frame.dispatch(Write, requests::cancel),
             abi::queueCall::SELECTOR => frame.dispatch(Write, requests::queue),
-            abi::reportCall::SELECTOR => frame.dispatch(Write, requests::report),
+            abi::reportCall::SELECTOR => triggers::dispatch(frame, requests::report),
             abi::retryCallbackCall::SELECTOR => frame.dispatch(Write, requests::retry_callback),
             abi::retryCallbackWithGasCall::SELECTOR => frame.dispatch(Payable, requests::retry_callback_with_gas),
             abi::requestOfCall::SELECTOR => frame.dispatch(View, requests::request_of),
             abi::statusOfCall::SELECTOR => frame.dispatch(View, requests::status_of),
             abi::resultOfCall::SELECTOR => frame.dispatch(View, requests::result_of),
             abi::pendingCall::SELECTOR => frame.dispatch(View, requests::pending),
-            abi::publishCall::SELECTOR => frame.dispatch(Write, messages::publish),
-            abi::publishBatchCall::SELECTOR => frame.dispatch(Write, messages::publish_batch),
+            abi::publishCall::SELECTOR => triggers::dispatch(frame, messages::publish),
+            abi::publishBatchCall::SELECTOR => triggers::dispatch(frame, messages::publish_batch),
             abi::isPublishedCall::SELECTOR => frame.dispatch(View, messages::is_published),
             abi::arePublishedCall::SELECTOR => frame.dispatch(View, messages::are_published),
             abi::createTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_trigger),
-            abi::createTriggerWithTrustLevelCall::SELECTOR => {
-                frame.dispatch(Payable, triggers::create_trigger_with_trust_level)
-            }
-            abi::triggerTrustLevelOfCall::SELECTOR => frame.dispatch(View, triggers::trigger_trust_level_of),
+            abi::triggerDepositCall::SELECTOR => frame.dispatch(View, triggers::trigger_deposit),
+            abi::skippedOfCall::SELECTOR => frame.dispatch(View, triggers::skipped_of),
+            abi::exposureOfCall::SELECTOR => frame.dispatch(View, triggers::exposure_of),
             abi::deleteTriggerCall::SELECTOR => frame.dispatch(Write, triggers::delete_trigger),
             abi::resumeTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::resume_trigger),
             abi::triggerOfCall::SELECTOR => frame.dispatch(View, triggers::trigger_of),

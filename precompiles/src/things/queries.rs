@@ -146,7 +146,7 @@ pub fn request(frame: &mut Frame<'_>, id: U256) -> Result<RequestRecord> {
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
-pub fn requests(frame: &mut Frame<'_>, (thing, cursor, limit): (B256, U256, usize)) -> Result<(Vec<U256>, U256)> {
+pub fn requests(frame: &mut Frame<'_>, thing: B256, cursor: U256, limit: usize) -> Result<(Vec<U256>, U256)> {
     let page = stored::pending(frame, pendingCall { thing, cursor, limit: U256::from(limit) })?;
     Ok((page.requestIds, page.next))
 }
@@ -161,7 +161,9 @@ pub fn requests(frame: &mut Frame<'_>, (thing, cursor, limit): (B256, U256, usiz
 pub fn requests_of_gateway(
     frame: &mut Frame<'_>,
     gateway: Address,
-    (before, limit, now): (U256, usize, u64),
+    before: U256,
+    limit: usize,
+    now: u64,
 ) -> Result<(Vec<U256>, U256)> {
     stored::of_gateway(frame, gateway, before, limit, now)
 }

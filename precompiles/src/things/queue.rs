@@ -26,8 +26,7 @@ const ID: Field = Field::new(0, 248);
 /// A call that the end-of-block phase executes when it is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScheduledCall {
-    /// A trigger's action. Bits 0-63 are the trigger's ID. For a trigger on a fleet, the other bits identify the
-    /// instance.
+    /// The next call of a trigger's action.
     Trigger(U256),
     /// A request's callback or expiry.
     Request(U256),
@@ -60,45 +59,50 @@ pub(super) enum QueueEntry {
     Call(ScheduledCall),
     /// All of the payer's calls in the timer wheel's bucket for this Unix second.
     Second(u64),
+    /// A trigger's timer, which is checked without a system transaction.
+    Timer(U256),
+    /// The next step in ending the triggers on the instances of the retired fleet with this number.
+    Sweep(U256),
 }
 
-/// The kind byte of [`QueueEntry::Second`].
 const SECOND_KIND: u64 = 3;
+const TIMER_KIND: u64 = 4;
+const SWEEP_KIND: u64 = 5;
+
+impl From<ScheduledCall> for QueueEntry {
+    fn from(call: ScheduledCall) -> Self {
+        Self::Call(call)
+    }
+}
 
 impl QueueEntry {
-    fn word(self) -> U256 {
+    pub(super) fn word(self) -> U256 {
         match self {
             Self::Call(item) => item.word(),
             Self::Second(time) => KIND.set_u64(U256::from(time), SECOND_KIND),
+            Self::Timer(timer) => KIND.set_u64(timer, TIMER_KIND),
+            Self::Sweep(fleet_number) => KIND.set_u64(fleet_number, SWEEP_KIND),
         }
     }
 
-    fn from_word(word: U256) -> Option<Self> {
+    pub(super) fn from_word(word: U256) -> Option<Self> {
         match KIND.get_u64(word) {
             SECOND_KIND => Some(Self::Second(ID.get(word).saturating_to())),
+            TIMER_KIND => Some(Self::Timer(ID.get(word))),
+            SWEEP_KIND => Some(Self::Sweep(ID.get(word))),
             _ => ScheduledCall::from_word(word).map(Self::Call),
         }
     }
 }
 
-/// Appends a call to a payer's list.
-pub(super) fn push(frame: &mut Frame<'_>, payer: Address, item: ScheduledCall) -> Result<()> {
-    push_entry(frame, payer, QueueEntry::Call(item))
-}
-
-/// Appends an entry for the payer's calls in the bucket of `time`.
-pub(super) fn push_second(frame: &mut Frame<'_>, payer: Address, time: u64) -> Result<()> {
-    push_entry(frame, payer, QueueEntry::Second(time))
-}
-
-/// Appends an entry, and adds the payer to the ring if its list was empty.
-fn push_entry(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry) -> Result<()> {
+/// Appends an entry to a payer's list, and adds the payer to the ring if the list was empty.
+pub(super) fn push(frame: &mut Frame<'_>, payer: Address, entry: impl Into<QueueEntry>) -> Result<()> {
     let slot = frame.mapping_of_account(PAYERS, payer)?;
     let items = frame.load(THINGS_ADDRESS, slot)?;
     let index = TAIL.get(items);
     let list = frame.mapping_of_account(PAYER_ITEMS, payer)?;
     let at = frame.mapping_of(list, index)?;
-    frame.store(THINGS_ADDRESS, at, entry.word())?;
+    frame.store(THINGS_ADDRESS, at, entry.into().word())?;
     frame.store(THINGS_ADDRESS, slot, TAIL.set(items, index.saturating_add(U256::ONE)))?;
     if HEAD.get(items) == index {
         push_payer(frame, payer)?;
@@ -114,11 +118,21 @@ pub(super) fn front(frame: &mut Frame<'_>) -> Result<Option<(Address, QueueEntry
     }
     let at = frame.mapping_of(RING_PAYERS, HEAD.get(ring))?;
     let payer = Address::from_word(B256::from(frame.load(THINGS_ADDRESS, at)?));
+    let at = first_entry_slot(frame, payer)?;
+    Ok(QueueEntry::from_word(frame.load(THINGS_ADDRESS, at)?).map(|entry| (payer, entry)))
+}
+
+/// Replaces the first entry of a payer's list, which must not be empty.
+pub(super) fn replace_front(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry) -> Result<()> {
+    let at = first_entry_slot(frame, payer)?;
+    frame.store(THINGS_ADDRESS, at, entry.word())
+}
+
+fn first_entry_slot(frame: &mut Frame<'_>, payer: Address) -> Result<U256> {
     let slot = frame.mapping_of_account(PAYERS, payer)?;
     let items = frame.load(THINGS_ADDRESS, slot)?;
     let list = frame.mapping_of_account(PAYER_ITEMS, payer)?;
-    let at = frame.mapping_of(list, HEAD.get(items))?;
-    Ok(QueueEntry::from_word(frame.load(THINGS_ADDRESS, at)?).map(|entry| (payer, entry)))
+    frame.mapping_of(list, HEAD.get(items))
 }
 
 /// Removes the front entry. Its payer moves to the end of the ring if it has more entries.

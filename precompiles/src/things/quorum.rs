@@ -11,10 +11,12 @@
 //!       38 bits each: time of that attestation, time at which the next floor was set (Unix seconds)
 //!   +1  mapping(uint64 bit of a gateway => uint256 cursor)
 //!   +2  mapping(bytes32 message => Entries)
+//!   +3  the time of the newest accepted entry (Unix milliseconds)
+//!   +4  mapping(uint64 position => arrival times of its votes, five to a word), deleted when the entry is accepted
 //! Entries of one payload, in log order:
-//!   +0      the newest entry: bits 0-63 voters, 64-103 position, 184-223 time of attestation;
+//!   +0      the newest entry: bits 0-63 voters, 64-103 position;
 //!           bits 104-143 index of the oldest entry, 144-183 index of the newest entry
-//!   +1 + i  the voters, position and time of the older entry with index i
+//!   +1 + i  the voters and position of the older entry with index i
 //! ```
 //!
 //! An entry is *attested* once it has more votes than there can be faulty gateways. One to two minutes later the floor
@@ -26,6 +28,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::{REQUEST_GATEWAYS_MAX, SAME_MESSAGE_SECONDS, THINGS_ADDRESS};
+use std::cmp::Ordering;
 
 const LENGTH: Field = Field::new(0, 36);
 const ACCEPTED: Field = Field::new(36, 36);
@@ -38,7 +41,9 @@ const VOTERS: Field = Field::new(0, 64);
 const POSITION: Field = Field::new(64, 40);
 const OLDEST: Field = Field::new(104, 40);
 const NEWEST: Field = Field::new(144, 40);
-const TIME: Field = Field::new(184, 40);
+/// The fields of a word of arrival times, in Unix milliseconds.
+const ARRIVALS: [Field; 5] =
+    [Field::new(0, 48), Field::new(48, 48), Field::new(96, 48), Field::new(144, 48), Field::new(192, 48)];
 /// The maximum number of entries below the floor that a new entry deletes. It is greater than one, so that the log
 /// shrinks.
 const FREED_MAX: usize = 2;
@@ -92,9 +97,16 @@ fn more_than_two_thirds(count: usize) -> u32 {
 
 /// Records a vote, and returns the message's timing if this vote completes the quorum.
 ///
-/// The message gets the block time, which no gateway can choose. A late message is dated just before its attestation,
-/// because no later message can have been accepted by then.
-pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U256) -> Result<Option<Accepted>> {
+/// The message's time is the median of the arrival times in its votes, which lies between the times of two honest
+/// gateways. It is then adjusted to keep the order of the log: a message is never dated before its predecessor, and a
+/// late message is dated before the newest accepted one.
+pub(super) fn vote(
+    frame: &mut Frame<'_>,
+    votes: U256,
+    voter: Voter,
+    message: U256,
+    arrival_ms: u64,
+) -> Result<Option<Accepted>> {
     let now = frame.call().block_timestamp;
     let slot = frame.mapping(votes, voter.list)?;
     let mut log = raise_floor(frame.load(THINGS_ADDRESS, slot)?, now);
@@ -102,7 +114,7 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
     let cursor_slot = frame.mapping_of(offset(slot, 1), U256::from(voter.bit))?;
     let cursor = frame.load(THINGS_ADDRESS, cursor_slot)?.saturating_to::<u64>().max(floor);
     let entries = frame.mapping_of(offset(slot, 2), message)?;
-    let (entry_slot, mut entry) = match first_after(frame, entries, cursor)? {
+    let (entry_slot, entry) = match first_after(frame, entries, cursor)? {
         Some(found) => found,
         None => {
             let position = LENGTH.get_u64(log).saturating_add(1);
@@ -111,24 +123,59 @@ pub(super) fn vote(frame: &mut Frame<'_>, votes: U256, voter: Voter, message: U2
         }
     };
     let (position, voters) = (POSITION.get_u64(entry), VOTERS.get_u64(entry) | voter.bit);
-    if VOTERS.get_u64(entry).count_ones() == voter.faulty_max {
-        entry = TIME.set_u64(entry, now);
-        if position > ATTESTED.get_u64(log) {
-            log = ATTESTED_AT.set_u64(ATTESTED.set_u64(log, position), now);
-        }
+    let earlier_votes = VOTERS.get_u64(entry).count_ones();
+    if earlier_votes == voter.faulty_max && position > ATTESTED.get_u64(log) {
+        log = ATTESTED_AT.set_u64(ATTESTED.set_u64(log, position), now);
     }
     frame.store(THINGS_ADDRESS, entry_slot, VOTERS.set_u64(entry, voters))?;
     frame.store(THINGS_ADDRESS, cursor_slot, U256::from(position))?;
-    let accepted = if voters.count_ones() != voter.quorum {
-        None
-    } else if position < ACCEPTED.get_u64(log) {
-        Some(Accepted { time_ms: TIME.get_u64(entry).saturating_mul(1_000).saturating_sub(1), is_late: true })
-    } else {
-        log = ACCEPTED.set_u64(log, position);
-        Some(Accepted::at(now.saturating_mul(1_000)))
+    let arrivals = frame.mapping_of(offset(slot, 4), U256::from(position))?;
+    let accepted = match voters.count_ones().cmp(&voter.quorum) {
+        Ordering::Less => store_arrival(frame, arrivals, earlier_votes, arrival_ms).map(|()| None)?,
+        Ordering::Greater => None,
+        Ordering::Equal => {
+            let median_ms = take_median(frame, arrivals, earlier_votes, arrival_ms)?;
+            let newest_ms: u64 = frame.load(THINGS_ADDRESS, offset(slot, 3))?.saturating_to();
+            let behind = ACCEPTED.get_u64(log).saturating_sub(position);
+            if behind > 0 {
+                Some(Accepted { time_ms: median_ms.min(newest_ms.saturating_sub(behind)), is_late: true })
+            } else {
+                let time_ms = median_ms.max(newest_ms);
+                log = ACCEPTED.set_u64(log, position);
+                frame.store(THINGS_ADDRESS, offset(slot, 3), U256::from(time_ms))?;
+                Some(Accepted::at(time_ms))
+            }
+        }
     };
     frame.store(THINGS_ADDRESS, slot, log)?;
     Ok(accepted)
+}
+
+/// Returns the slot and field of the arrival time of each vote, in the order of the votes.
+fn arrival_fields(arrivals: U256) -> impl Iterator<Item = (U256, Field)> {
+    (0..).flat_map(move |word| ARRIVALS.map(|field| (offset(arrivals, word), field)))
+}
+
+fn store_arrival(frame: &mut Frame<'_>, arrivals: U256, earlier_votes: u32, arrival_ms: u64) -> Result<()> {
+    let Some((slot, field)) = arrival_fields(arrivals).nth(earlier_votes as usize) else { return Ok(()) };
+    let word = frame.load(THINGS_ADDRESS, slot)?;
+    frame.store(THINGS_ADDRESS, slot, field.set_u64(word, arrival_ms))
+}
+
+/// Deletes the arrival times of the earlier votes, and returns the median of those and `arrival_ms`.
+///
+/// With an even number of votes it is the upper median, because only that is bounded by the block time.
+fn take_median(frame: &mut Frame<'_>, arrivals: U256, earlier_votes: u32, arrival_ms: u64) -> Result<u64> {
+    let mut times = Vec::new();
+    for index in 0..u64::from(earlier_votes).div_ceil(ARRIVALS.len() as u64) {
+        let word = frame.load(THINGS_ADDRESS, offset(arrivals, index))?;
+        frame.store(THINGS_ADDRESS, offset(arrivals, index), U256::ZERO)?;
+        times.extend(ARRIVALS.map(|field| field.get_u64(word)));
+    }
+    times.truncate(earlier_votes as usize);
+    times.push(arrival_ms);
+    times.sort_unstable();
+    Ok(times.get(times.len() / 2).copied().unwrap_or(arrival_ms))
 }
 
 fn raise_floor(log: U256, now: u64) -> U256 {

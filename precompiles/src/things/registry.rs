@@ -1,4 +1,4 @@
-//! The registry of things, with their keys, owners, gateways and grants.
+//! The registry of things, with their keys, owners and gateways.
 //!
 //! Registering a retired thing again starts a new generation, which invalidates the grants, signatures, sequence
 //! numbers and triggers of the old one. A retired ID stays reserved: only its last owner, or an account that its last
@@ -7,6 +7,7 @@ use super::{
     IThings, Result, THINGS, TrustLevel, custom, description,
     entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
     signatures::{digest_in, key_type, parse_key, signed_by},
+    triggers::changes,
 };
 use crate::{
     Frame, PrecompileError,
@@ -23,22 +24,21 @@ use pervade_chainspec::params::{
 };
 use pervade_contracts::{IPrecompile::Limit, Register, Takeover, fleet};
 
-/// The mask of all operations of a grant: read, write, invoke and watch.
-const OPERATIONS_ALL: u8 = 0b1111;
-
 /// Loads a thing or fleet that the caller owns.
-fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
+pub(super) fn owned(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
     let thing = Thing::load_any(frame, id)?;
     thing.check_owner(frame)?;
     Ok(thing)
 }
 
-/// Loads a single thing or fleet that the caller owns, in order to change a setting that instances inherit.
+/// Loads a single thing or fleet that the caller owns, in order to change a setting that instances inherit. Reverts
+/// if a binding grant forbids that.
 fn owned_non_instance(frame: &mut Frame<'_>, id: B256) -> Result<Thing> {
     let thing = owned(frame, id)?;
     if thing.kind() == EntryKind::Instance {
         return Err(custom(&IThings::InheritedFromFleet { thing: id }));
     }
+    thing.check_unlocked(frame)?;
     Ok(thing)
 }
 
@@ -48,14 +48,14 @@ fn invalid_description(diagnostic: String) -> PrecompileError {
 
 fn check_description(frame: &mut Frame<'_>, id: &str, text: &[u8]) -> Result<()> {
     check_limit(Limit::DescriptionBytes, text.len(), DESCRIPTION_BYTES_MAX)?;
-    frame.charge_words(text.len(), description::CHECK_WORD_GAS)?;
+    description::charge(frame, text)?;
     description::check(id, text).map_err(invalid_description)
 }
 
 /// Validates that a Thing Model yields valid Thing Descriptions, even with the longest possible values.
 pub(super) fn check_model(frame: &mut Frame<'_>, id: &str, model: &[u8]) -> Result<()> {
     check_limit(Limit::DescriptionBytes, model.len(), DESCRIPTION_BYTES_MAX)?;
-    frame.charge_words(model.len(), description::CHECK_WORD_GAS)?;
+    description::charge(frame, model)?;
     let model = str::from_utf8(model).ok().filter(|model| model.contains(fleet::MODEL_TYPE));
     let model = model.ok_or_else(|| invalid_description(format!("@type must be {}", fleet::MODEL_TYPE)))?;
     if fleet::split_placeholder(id).is_none_or(|(before, ..)| !before.contains(':')) {
@@ -67,7 +67,7 @@ pub(super) fn check_model(frame: &mut Frame<'_>, id: &str, model: &[u8]) -> Resu
     let all = |value| variables.iter().map(|name| (*name, value)).collect::<Vec<_>>();
     let mut sample = fleet::instance_id(id, &all("x")).map_err(invalid_description)?;
     sample.push_str(&"x".repeat(THING_ID_BYTES_MAX.saturating_sub(sample.len())));
-    let described = fleet::describe(model, (id, &sample), &all(&longest)).map_err(invalid_description)?;
+    let described = fleet::describe(model, id, &sample, &all(&longest)).map_err(invalid_description)?;
     check_description(frame, &sample, described.as_bytes())
 }
 
@@ -207,17 +207,20 @@ pub(super) fn update(frame: &mut Frame<'_>, call: IThings::updateCall) -> Result
     }
     let hash = thing.set_description(frame, &call.description)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingUpdated { thing: call.thing, descriptionHash: hash })?;
+    changes::reconfigured(frame, call.thing, &thing)?;
     Ok(IThings::updateReturn {})
 }
 
 pub(super) fn rotate_key(frame: &mut Frame<'_>, call: IThings::rotateKeyCall) -> Result<IThings::rotateKeyReturn> {
     let mut thing = Thing::load(frame, call.thing)?;
     thing.check_owner(frame)?;
+    thing.check_unlocked(frame)?;
     checked_key(frame, call.keyType, &call.key)?;
     thing.set_key_type(frame, call.keyType)?;
     frame.store_bytes(THINGS_ADDRESS, offset(thing.slot, KEY), &call.key)?;
     let event = IThings::KeyRotated { thing: call.thing, keyType: call.keyType, key: call.key };
     frame.emit(THINGS_ADDRESS, &event)?;
+    changes::reconfigured(frame, call.thing, &thing)?;
     Ok(IThings::rotateKeyReturn {})
 }
 
@@ -228,12 +231,17 @@ pub(super) fn transfer(
     let mut thing = owned_non_instance(frame, call.thing)?;
     thing.set_owner(frame, call.owner)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingTransferred { thing: call.thing, owner: call.owner })?;
+    changes::reconfigured(frame, call.thing, &thing)?;
     Ok(IThings::transferThingReturn {})
 }
 
 pub(super) fn retire(frame: &mut Frame<'_>, call: IThings::retireCall) -> Result<IThings::retireReturn> {
-    owned(frame, call.thing)?.retire(frame)?;
+    let mut thing = owned(frame, call.thing)?;
+    thing.check_unlocked(frame)?;
+    thing.release_locks(frame)?;
+    thing.retire(frame)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingRetired { thing: call.thing })?;
+    changes::retired(frame, call.thing, &thing)?;
     Ok(IThings::retireReturn {})
 }
 
@@ -251,6 +259,7 @@ pub(super) fn assign_gateways(
     }
     write_accounts(frame, offset(thing.slot, GATEWAYS), &call.gateways)?;
     frame.emit(THINGS_ADDRESS, &IThings::GatewaysAssigned { thing: call.thing, gateways: call.gateways })?;
+    changes::reconfigured(frame, call.thing, &thing)?;
     Ok(IThings::assignGatewaysReturn {})
 }
 
@@ -261,22 +270,12 @@ pub(super) fn set_min_trust_level(
     let mut thing = owned_non_instance(frame, call.thing)?;
     thing.set_min_trust_level(frame, call.minimum)?;
     frame.emit(THINGS_ADDRESS, &IThings::MinTrustLevelSet { thing: call.thing, minimum: call.minimum })?;
+    changes::reconfigured(frame, call.thing, &thing)?;
     Ok(IThings::setMinTrustLevelReturn {})
 }
 
 pub(super) fn trust_level_of(frame: &mut Frame<'_>, call: IThings::minTrustLevelOfCall) -> Result<TrustLevel> {
     Ok(Thing::load_any(frame, call.thing)?.trust_level())
-}
-
-pub(super) fn grant(frame: &mut Frame<'_>, call: IThings::grantCall) -> Result<IThings::grantReturn> {
-    let thing = owned(frame, call.thing)?;
-    if call.operations & !OPERATIONS_ALL != 0 {
-        return Err(limit_exceeded(Limit::GrantOperations, OPERATIONS_ALL));
-    }
-    thing.set_grant(frame, call.consumer, call.operations, call.expiry)?;
-    let IThings::grantCall { thing, consumer, operations, expiry } = call;
-    frame.emit(THINGS_ADDRESS, &IThings::Granted { thing, consumer, operations, expiry })?;
-    Ok(IThings::grantReturn {})
 }
 
 pub(super) fn thing_of(frame: &mut Frame<'_>, call: IThings::thingOfCall) -> Result<IThings::thingOfReturn> {
@@ -294,9 +293,4 @@ pub(super) fn thing_of(frame: &mut Frame<'_>, call: IThings::thingOfCall) -> Res
 
 pub(super) fn gateways_of(frame: &mut Frame<'_>, call: IThings::gatewaysOfCall) -> Result<Vec<Address>> {
     Thing::load_any(frame, call.thing)?.gateways(frame)
-}
-
-pub(super) fn grant_of(frame: &mut Frame<'_>, call: IThings::grantOfCall) -> Result<IThings::grantOfReturn> {
-    let (operations, expiry) = Thing::load_any(frame, call.thing)?.grant(frame, call.consumer)?;
-    Ok(IThings::grantOfReturn { operations, expiry })
 }

@@ -1,27 +1,25 @@
 //! Schedules and accounts for system transactions.
 //!
 //! At the start of a block, [`promote`] moves due calls from the timer wheel to the queue. In the end-of-block phase,
-//! [`plan`] selects calls from the queue, and [`start_call`] and [`finish_call`] run before and after each of them.
+//! [`plan`] checks the timers in the queue and selects its calls. [`start_call`] and [`finish_call`] run before and
+//! after each call.
 use super::{
     IThings, Result, ScheduledCall, balances, price,
     queue::{self, QueueEntry},
     quotas, requests,
-    triggers::{self, Trigger},
+    triggers::{self, Delivery, Funding, Trigger, changes},
     wheel,
 };
 use crate::Frame;
 use alloy_primitives::{Address, Bytes, U256};
 use pervade_chainspec::params::{
     CALLBACK_OVERHEAD_GAS, POSTPONED_SECONDS, PROMOTIONS_MAX, SKIPPED_CALLS_MAX, STALE_ITEMS_MAX,
-    SYSTEM_TRANSACTIONS_MAX, THINGS_ADDRESS,
+    SYSTEM_TRANSACTIONS_MAX, THINGS_ADDRESS, TIMER_CHECKS_MAX,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The intrinsic gas of a system transaction with 32 bytes of calldata (Yellow Paper, EIP-2028, EIP-7623).
 pub(crate) const INTRINSIC_GAS: u64 = 24_000;
-
-/// The gas limit of the system transaction that announces a suspended trigger.
-const SUSPEND_GAS: u64 = INTRINSIC_GAS + 60_000;
 
 /// The flat gas that is charged for the accounting after a callback.
 const FINISH_GAS: u64 = 60_000;
@@ -35,6 +33,14 @@ pub struct Callback {
     pub input: Bytes,
     /// The gas limit.
     pub gas: u64,
+    purpose: Purpose,
+}
+
+/// The reason for a [`Callback`], with the data that [`finish_call`] needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Purpose {
+    Request(U256),
+    Trigger(U256, Delivery),
 }
 
 /// Moves payers with due calls from the timer wheel to the queue, oldest first and up to the limit per block.
@@ -43,7 +49,7 @@ pub fn promote(frame: &mut Frame<'_>) -> Result<()> {
     for _ in 0..PROMOTIONS_MAX {
         let Some(time) = wheel::first(frame)?.filter(|time| *time <= now) else { return Ok(()) };
         let payer = wheel::take(frame, time)?;
-        queue::push_second(frame, payer, time)?;
+        queue::push(frame, payer, QueueEntry::Second(time))?;
     }
     Ok(())
 }
@@ -58,129 +64,176 @@ pub(crate) fn next_time(frame: &mut Frame<'_>) -> Result<Option<u64>> {
     wheel::first(frame)
 }
 
-/// The decision about the call at the front of the queue.
-#[derive(PartialEq)]
-enum Decision {
-    /// The call runs in this block.
-    Run,
-    /// The call's maximum fee is below the congestion price, so its payer moves to the end of the ring.
-    Skip,
-    /// The call returns to the timer wheel until this time.
-    Postpone(u64),
-}
-
-/// Decides what to do with the front call.
-///
-/// A call that cannot pay the base fee or exceeds its payer's quota leaves the queue for a while. Otherwise many such
-/// calls could block all others.
-fn decide(frame: &mut Frame<'_>, payer: Address, (callback_gas, max_fee): (u64, U256)) -> Result<Decision> {
-    if U256::from(frame.call().base_fee) > max_fee {
-        return Ok(Decision::Postpone(frame.call().block_timestamp.saturating_add(POSTPONED_SECONDS)));
-    }
-    if U256::from(price::of_block(frame)?) > max_fee {
-        return Ok(Decision::Skip);
-    }
-    // An expiry has no callback and needs no quota.
-    if callback_gas > 0 && !quotas::allows(frame, payer, worst_gas(callback_gas))? {
-        return Ok(Decision::Postpone(quotas::next_period(frame)));
-    }
-    Ok(Decision::Run)
-}
-
 /// Dequeues the calls that run in this block's end-of-block phase, and returns each with its gas limit.
 ///
-/// Only calls that can be paid for count as congestion, so that a payer without funds cannot raise the price for
-/// others.
-pub fn plan(frame: &mut Frame<'_>, mut gas: u64) -> Result<Vec<(ScheduledCall, u64)>> {
-    let mut planned = Vec::new();
-    let (mut skipped, mut stale, mut is_congested) = (0usize, 0usize, false);
-    let (mut taken, mut promised) = (BTreeSet::new(), BTreeMap::new());
-    while planned.len() < SYSTEM_TRANSACTIONS_MAX && skipped < SKIPPED_CALLS_MAX && stale < STALE_ITEMS_MAX {
+/// Only calls that are paid for count as congestion, so that a payer without funds cannot raise the price for others.
+pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>> {
+    let mut plan = Plan { gas_left: gas, ..Plan::default() };
+    while plan.is_open() {
         let Some((payer, entry)) = queue::front(frame)? else { break };
-        let found = next(frame, payer, entry)?.filter(|(item, _)| !taken.contains(&item.word()));
-        let Some((item, bounds)) = found else {
-            take(frame, payer, entry)?;
-            stale = stale.saturating_add(1);
-            continue;
+        let item = match entry {
+            QueueEntry::Second(time) => wheel::item(frame, time, payer)?,
+            _ => Some(entry),
         };
-        let decision = decide(frame, payer, bounds)?;
-        if decision != Decision::Run {
-            match decision {
-                Decision::Postpone(time) => postpone(frame, payer, entry, item, time)?,
-                _ => queue::rotate(frame, payer)?,
-            }
-            skipped = skipped.saturating_add(1);
-            continue;
-        }
-        let (callback_gas, _) = bounds;
-        let owed = promised.get(&payer).copied().unwrap_or(U256::ZERO);
-        let owed = cost(frame, worst_gas(callback_gas))?.saturating_add(owed);
-        // A request's cost was reserved when it was created.
-        let is_paid = matches!(item, ScheduledCall::Request(_)) || balances::load(frame, payer)?.0 >= owed;
-        let limit = if is_paid { worst_gas(callback_gas) } else { SUSPEND_GAS };
-        let Some(left) = gas.checked_sub(limit) else {
-            is_congested = is_paid && callback_gas > 0;
-            break;
-        };
-        gas = left;
-        take(frame, payer, entry)?;
-        taken.insert(item.word());
-        if let (QueueEntry::Second(time), ScheduledCall::Trigger(id)) = (entry, item) {
-            triggers::fire_at(frame, id, time)?;
-        }
+        let front = Front { payer, entry };
         match item {
-            ScheduledCall::Trigger(id) if !is_paid => triggers::suspend(frame, id)?,
-            ScheduledCall::Trigger(_) => drop(promised.insert(payer, owed)),
-            ScheduledCall::Request(_) => {}
-        }
-        if is_paid && callback_gas > 0 {
-            quotas::take(frame, payer, limit)?;
-        }
-        planned.push((item, limit));
-    }
-    price::note(frame, is_congested)?;
-    Ok(planned)
-}
-
-/// Moves the front call from the queue back to the timer wheel.
-fn postpone(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry, item: ScheduledCall, until: u64) -> Result<()> {
-    if let (QueueEntry::Second(time), ScheduledCall::Trigger(id)) = (entry, item) {
-        triggers::fire_at(frame, id, time)?;
-    }
-    take(frame, payer, entry)?;
-    wheel::put(frame, until, payer, item)
-}
-
-/// The gas limit of a callback, and its maximum gas price in wei.
-type CallLimits = (u64, U256);
-
-/// Resolves a queue entry to its next call and that call's limits. Returns `None` if the entry is stale.
-fn next(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry) -> Result<Option<(ScheduledCall, CallLimits)>> {
-    let item = match entry {
-        QueueEntry::Call(item) => Some(item),
-        QueueEntry::Second(time) => wheel::item(frame, time, payer)?,
-    };
-    let Some(item) = item else { return Ok(None) };
-    match item {
-        ScheduledCall::Request(id) => Ok(requests::due(frame, id)?.map(|price| (item, price))),
-        ScheduledCall::Trigger(id) => {
-            let timed = match entry {
-                QueueEntry::Second(time) => triggers::due_at(frame, id, time)?,
-                QueueEntry::Call(_) => None,
-            };
-            // The bucket can also hold a queued trigger that was postponed.
-            let found = if timed.is_some() { timed } else { Trigger::queued(frame, id)? };
-            let Some(trigger) = found else { return Ok(None) };
-            Ok(Some((item, (trigger.action_gas(frame)?.into(), trigger.max_fee(frame)?))))
+            Some(QueueEntry::Call(ScheduledCall::Request(id))) => plan.add_request(frame, front, id)?,
+            Some(QueueEntry::Call(ScheduledCall::Trigger(id))) => plan.add_action(frame, front, id)?,
+            Some(QueueEntry::Timer(timer)) => {
+                plan.checks = plan.checks.saturating_add(1);
+                // The action runs in the timer's turn, instead of waiting behind the payer's other timers.
+                match triggers::check_timer(frame, timer)? {
+                    Some(call) => front.replace(frame, call)?,
+                    None => front.take(frame)?,
+                }
+            }
+            Some(QueueEntry::Sweep(fleet_number)) => {
+                plan.checks = plan.checks.saturating_add(1);
+                front.take(frame)?;
+                changes::sweep(frame, payer, fleet_number)?;
+            }
+            Some(QueueEntry::Second(_)) | None => plan.take_stale(frame, front)?,
         }
     }
+    for (payer, call) in plan.next_block {
+        queue::push(frame, payer, call)?;
+    }
+    price::note(frame, plan.is_congested)?;
+    Ok(plan.calls)
 }
 
-/// Removes the front call, and moves its payer to the end of the ring if it has more.
-fn take(frame: &mut Frame<'_>, payer: Address, entry: QueueEntry) -> Result<()> {
-    match entry {
-        QueueEntry::Second(time) if wheel::drop_item(frame, time, payer)? => queue::rotate(frame, payer),
-        _ => queue::pop(frame, payer),
+/// The entry at the front of the queue.
+#[derive(Clone, Copy)]
+struct Front {
+    payer: Address,
+    entry: QueueEntry,
+}
+
+impl Front {
+    /// Replaces the entry's next item.
+    fn replace(self, frame: &mut Frame<'_>, call: ScheduledCall) -> Result<()> {
+        match self.entry {
+            QueueEntry::Second(time) => wheel::replace_item(frame, time, self.payer, call.into()),
+            _ => queue::replace_front(frame, self.payer, call.into()),
+        }
+    }
+
+    /// Removes the entry's next item, and moves its payer to the end of the ring if it has more.
+    fn take(self, frame: &mut Frame<'_>) -> Result<()> {
+        match self.entry {
+            QueueEntry::Second(time) if wheel::drop_item(frame, time, self.payer)? => queue::rotate(frame, self.payer),
+            _ => queue::pop(frame, self.payer),
+        }
+    }
+}
+
+/// The limits of a call.
+struct CallLimits {
+    /// The gas of the callback or action. It is zero for the expiry of a request.
+    callback_gas: u64,
+    /// The maximum gas price in wei.
+    max_fee: U256,
+}
+
+/// The end-of-block phase as planned so far.
+#[derive(Default)]
+struct Plan {
+    calls: Vec<(ScheduledCall, u64)>,
+    gas_left: u64,
+    is_full: bool,
+    is_congested: bool,
+    skipped: usize,
+    stale: usize,
+    checks: usize,
+    requests: BTreeSet<U256>,
+    /// The maximum cost in wei of the planned actions that each payer's free balance pays for.
+    promised: BTreeMap<Address, U256>,
+    /// The calls that return to the queue after planning.
+    next_block: Vec<(Address, ScheduledCall)>,
+}
+
+impl Plan {
+    fn is_open(&self) -> bool {
+        !self.is_full
+            && self.calls.len() < SYSTEM_TRANSACTIONS_MAX
+            && self.skipped < SKIPPED_CALLS_MAX
+            && self.stale < STALE_ITEMS_MAX
+            && self.checks < TIMER_CHECKS_MAX
+    }
+
+    fn take_stale(&mut self, frame: &mut Frame<'_>, front: Front) -> Result<()> {
+        self.stale = self.stale.saturating_add(1);
+        front.take(frame)
+    }
+
+    fn add_request(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
+        let due = requests::due(frame, id)?.filter(|_| !self.requests.contains(&id));
+        let Some((callback_gas, max_fee)) = due else { return self.take_stale(frame, front) };
+        // A request's cost was reserved when it was created.
+        if self.add(frame, front, ScheduledCall::Request(id), CallLimits { callback_gas, max_fee })? {
+            self.requests.insert(id);
+        }
+        Ok(())
+    }
+
+    fn add_action(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
+        let Some(mut trigger) = Trigger::find(frame, id)? else { return self.take_stale(frame, front) };
+        let (call, promised) =
+            (ScheduledCall::Trigger(id), self.promised.get(&front.payer).copied().unwrap_or_default());
+        let (max_fee, wei) = match trigger.next_funding(frame, promised)? {
+            Some(Funding::Balance(wei)) => (trigger.max_fee(), wei),
+            // Waiting for a lower base fee would let a trigger without funds cause work forever.
+            Some(Funding::Deposit) => (trigger.max_fee().max(U256::from(frame.call().base_fee)), U256::ZERO),
+            Some(Funding::Uncertain) => {
+                self.skipped = self.skipped.saturating_add(1);
+                self.next_block.push((front.payer, call));
+                return front.take(frame);
+            }
+            None => {
+                self.take_stale(frame, front)?;
+                return trigger.dequeued(frame, 0);
+            }
+        };
+        if self.add(frame, front, call, CallLimits { callback_gas: trigger.action_gas(), max_fee })? {
+            self.promised.insert(front.payer, promised.saturating_add(wei));
+            trigger.dequeued(frame, 1)?;
+        }
+        Ok(())
+    }
+
+    /// Plans the front call if it can run in this block, and returns whether it does.
+    ///
+    /// A call that cannot pay the base fee or exceeds its payer's quota returns to the timer wheel for a while.
+    /// Otherwise many such calls could block all others.
+    fn add(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall, limits: CallLimits) -> Result<bool> {
+        let (gas, has_callback) = (worst_gas(limits.callback_gas), limits.callback_gas > 0);
+        let postponed_until = if U256::from(frame.call().base_fee) > limits.max_fee {
+            Some(frame.call().block_timestamp.saturating_add(POSTPONED_SECONDS))
+        } else if has_callback && !quotas::allows(frame, front.payer, gas)? {
+            Some(quotas::next_period(frame))
+        } else {
+            None
+        };
+        if let Some(time) = postponed_until {
+            self.skipped = self.skipped.saturating_add(1);
+            front.take(frame)?;
+            return wheel::put(frame, time, front.payer, call).map(|()| false);
+        }
+        if U256::from(price::of_block(frame)?) > limits.max_fee {
+            self.skipped = self.skipped.saturating_add(1);
+            return queue::rotate(frame, front.payer).map(|()| false);
+        }
+        let Some(gas_left) = self.gas_left.checked_sub(gas) else {
+            (self.is_full, self.is_congested) = (true, has_callback);
+            return Ok(false);
+        };
+        self.gas_left = gas_left;
+        front.take(frame)?;
+        if has_callback {
+            quotas::take(frame, front.payer, gas)?;
+        }
+        self.calls.push((call, gas));
+        Ok(true)
     }
 }
 
@@ -189,25 +242,14 @@ pub fn start_call(frame: &mut Frame<'_>, item: ScheduledCall) -> Result<Option<C
     match item {
         ScheduledCall::Trigger(id) => {
             let Some(mut trigger) = Trigger::find(frame, id)? else { return Ok(None) };
-            if trigger.is_suspended() {
-                frame.emit(THINGS_ADDRESS, &IThings::TriggerSuspended { triggerId: trigger.id })?;
-            }
-            if !trigger.is_queued() {
-                return Ok(None);
-            }
-            let action = triggers::action(frame, &trigger)?;
-            let gas = u64::from(action.gas);
-            let worst = cost(frame, worst_gas(gas))?;
-            if !balances::take(frame, trigger.owner(), worst)? {
-                triggers::settle(frame, &mut trigger, true)?;
-                frame.emit(THINGS_ADDRESS, &IThings::TriggerSuspended { triggerId: trigger.id })?;
-                return Ok(None);
-            }
-            Ok(Some(Callback { to: trigger.owner(), input: action.input.into(), gas }))
+            let Some(delivery) = trigger.start_delivery(frame)? else { return Ok(None) };
+            let (to, input, gas) = (delivery.owner, delivery.input.clone(), delivery.action_gas);
+            Ok(Some(Callback { to, input, gas, purpose: Purpose::Trigger(id, delivery) }))
         }
         ScheduledCall::Request(id) => {
             let Some((request, input)) = requests::start_call(frame, id)? else { return Ok(None) };
-            Ok(Some(Callback { to: request.requester(), input, gas: request.callback_gas(frame)? }))
+            let gas = request.callback_gas(frame)?;
+            Ok(Some(Callback { to: request.requester(), input, gas, purpose: Purpose::Request(id) }))
         }
     }
 }
@@ -222,9 +264,7 @@ const REASON_BYTES_MAX: usize = 256;
 pub fn emit_failure(frame: &mut Frame<'_>, item: ScheduledCall, output: &[u8]) -> Result<()> {
     let output = Bytes::copy_from_slice(output.get(..REASON_BYTES_MAX).unwrap_or(output));
     match item {
-        ScheduledCall::Trigger(id) => {
-            frame.emit(THINGS_ADDRESS, &IThings::ActionFailed { triggerId: Trigger::id_of(id), output })
-        }
+        ScheduledCall::Trigger(id) => frame.emit(THINGS_ADDRESS, &IThings::ActionFailed { triggerId: id, output }),
         ScheduledCall::Request(id) => frame.emit(THINGS_ADDRESS, &IThings::CallbackFailed { requestId: id, output }),
     }
 }
@@ -232,52 +272,27 @@ pub fn emit_failure(frame: &mut Frame<'_>, item: ScheduledCall, output: &[u8]) -
 /// Finishes a system transaction whose callback ran: charges its gas and records the outcome.
 ///
 /// `gas_used` is the gas of [`start_call`] and of the callback.
-pub fn finish_call(frame: &mut Frame<'_>, item: ScheduledCall, succeeded: bool, gas_used: u64) -> Result<()> {
-    match item {
-        ScheduledCall::Trigger(id) => {
-            let Some(mut trigger) = Trigger::find(frame, id)? else { return Ok(()) };
-            let worst = worst_gas(trigger.action_gas(frame)?.into());
-            let used = pay(frame, trigger.owner(), worst, gas_used)?;
-            quotas::give_back(frame, trigger.owner(), worst.saturating_sub(used))?;
-            // The action may have deleted its own trigger.
-            if trigger.is_queued() {
-                triggers::settle(frame, &mut trigger, false)?;
-            }
-            let firing = trigger.firings(frame)?;
-            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: trigger.id, firing, succeeded })
+pub fn finish_call(frame: &mut Frame<'_>, callback: &Callback, succeeded: bool, gas_used: u64) -> Result<()> {
+    let used = INTRINSIC_GAS.saturating_add(gas_used).saturating_add(FINISH_GAS);
+    let cost = |gas: u64, price: u64| U256::from(gas).saturating_mul(U256::from(price));
+    match &callback.purpose {
+        Purpose::Trigger(id, Delivery { owner, price, firing, .. }) => {
+            let worst = worst_gas(callback.gas);
+            let unused = worst.saturating_sub(used);
+            balances::credit(frame, *owner, cost(unused, *price))?;
+            balances::pay_beneficiary(frame, cost(used.min(worst), *price))?;
+            quotas::give_back(frame, *owner, unused)?;
+            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: *id, firing: firing.clone(), succeeded })
         }
-        ScheduledCall::Request(id) => {
-            let used = INTRINSIC_GAS.saturating_add(gas_used).saturating_add(FINISH_GAS);
-            let wei = cost(frame, used)?;
-            let paid = requests::finish_call(frame, id, succeeded, wei, used)?;
-            pay_beneficiary(frame, paid)
+        Purpose::Request(id) => {
+            let wei = cost(used, price::of_block(frame)?);
+            let paid = requests::finish_call(frame, *id, succeeded, wei, used)?;
+            balances::pay_beneficiary(frame, paid)
         }
     }
-}
-
-/// Returns the cost in wei of `gas` for a scheduled call in this block.
-fn cost(frame: &mut Frame<'_>, gas: u64) -> Result<U256> {
-    Ok(U256::from(gas).saturating_mul(U256::from(price::of_block(frame)?)))
 }
 
 /// Returns the maximum gas of a system transaction with this callback gas limit.
 fn worst_gas(callback_gas: u64) -> u64 {
     INTRINSIC_GAS.saturating_add(CALLBACK_OVERHEAD_GAS).saturating_add(callback_gas)
-}
-
-/// Pays the beneficiary for the gas used, refunds the rest of the prepayment to the payer, and returns the gas charged.
-fn pay(frame: &mut Frame<'_>, payer: Address, worst: u64, gas_used: u64) -> Result<u64> {
-    let used = INTRINSIC_GAS.saturating_add(gas_used).saturating_add(FINISH_GAS).min(worst);
-    let (taken, spent) = (cost(frame, worst)?, cost(frame, used)?);
-    balances::credit(frame, payer, taken.saturating_sub(spent))?;
-    pay_beneficiary(frame, spent)?;
-    Ok(used)
-}
-
-fn pay_beneficiary(frame: &mut Frame<'_>, wei: U256) -> Result<()> {
-    if wei.is_zero() {
-        return Ok(());
-    }
-    let beneficiary = frame.call().beneficiary;
-    frame.transfer(THINGS_ADDRESS, beneficiary, wei)
 }

@@ -31,12 +31,12 @@ mod tests {
         let mut shares = Vec::new();
         while taken < 64 {
             let mut own = 0;
-            while check(own, taken, 64, Limit::PropertyTriggers).is_ok() {
+            while check(own, taken, 64, Limit::ThingTriggers).is_ok() {
                 (own, taken) = (own + 1, taken + 1);
             }
             shares.push(own);
         }
         assert_eq!(shares, [32, 16, 8, 4, 2, 1, 1]);
-        assert!(check(0, 64, 64, Limit::PropertyTriggers).is_err());
+        assert!(check(0, 64, 64, Limit::ThingTriggers).is_err());
     }
 }

@@ -13,7 +13,7 @@
 //! 2^40 seconds, the year 36812.
 //!
 //! A bucket lists each payer only once, so a payer with many calls in one second does not delay the others.
-use super::{BUCKETS, Result, SECONDS, WHEEL, queue::ScheduledCall};
+use super::{BUCKETS, Result, SECONDS, WHEEL, queue::QueueEntry};
 use crate::{
     Frame,
     slots::{Field, address_word, offset},
@@ -57,11 +57,15 @@ fn append(frame: &mut Frame<'_>, slot: U256, value: U256) -> Result<bool> {
     Ok(list.is_zero())
 }
 
+fn oldest_slot(frame: &mut Frame<'_>, slot: U256) -> Result<U256> {
+    let list = frame.load(THINGS_ADDRESS, slot)?;
+    Ok(offset(frame.elements(slot)?, HEAD.get_u64(list)))
+}
+
 /// Returns the oldest element of a list, or zero if it is empty.
 fn oldest(frame: &mut Frame<'_>, slot: U256) -> Result<U256> {
-    let list = frame.load(THINGS_ADDRESS, slot)?;
-    let first = frame.elements(slot)?;
-    frame.load(THINGS_ADDRESS, offset(first, HEAD.get_u64(list)))
+    let at = oldest_slot(frame, slot)?;
+    frame.load(THINGS_ADDRESS, at)
 }
 
 /// Removes the oldest element of a non-empty list, and returns whether any elements remain.
@@ -76,11 +80,11 @@ fn remove(frame: &mut Frame<'_>, slot: U256) -> Result<bool> {
     Ok(others)
 }
 
-/// Schedules a payer's call for `time`, which is capped at [`TIME_MAX`].
-pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: ScheduledCall) -> Result<()> {
+/// Schedules a payer's call or timer for `time`, which is capped at [`TIME_MAX`].
+pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: impl Into<QueueEntry>) -> Result<()> {
     let time = time.min(TIME_MAX);
     let items = items_slot(frame, time, payer)?;
-    if !append(frame, items, item.word())? {
+    if !append(frame, items, item.into().word())? {
         return Ok(());
     }
     let bucket = bucket_slot(frame, time)?;
@@ -131,9 +135,16 @@ pub(super) fn take(frame: &mut Frame<'_>, time: u64) -> Result<Address> {
 }
 
 /// Returns a payer's oldest call in a second.
-pub(super) fn item(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<Option<ScheduledCall>> {
+pub(super) fn item(frame: &mut Frame<'_>, time: u64, payer: Address) -> Result<Option<QueueEntry>> {
     let items = items_slot(frame, time, payer)?;
-    Ok(ScheduledCall::from_word(oldest(frame, items)?))
+    Ok(QueueEntry::from_word(oldest(frame, items)?))
+}
+
+/// Replaces a payer's oldest item in a second, which must exist.
+pub(super) fn replace_item(frame: &mut Frame<'_>, time: u64, payer: Address, item: QueueEntry) -> Result<()> {
+    let items = items_slot(frame, time, payer)?;
+    let at = oldest_slot(frame, items)?;
+    frame.store(THINGS_ADDRESS, at, item.word())
 }
 
 /// Removes a payer's oldest call in a second, which must exist, and returns whether any calls remain.

@@ -62,7 +62,7 @@ fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     };
     let first = query.from_block.map_or(0, |Number64(block)| block);
     let last = query.to_block.map_or(u64::MAX, |Number64(block)| block);
-    let (found, is_complete) = sample(storage, &filter, (first, last), points)?;
+    let (found, is_complete) = sample(storage, &filter, first, last, points)?;
     let block = |found: Option<&IndexedObservation>| Quantity(found.map_or(0, |(position, _)| position.block));
     let (from_block, to_block) = (block(found.first()), block(found.last()));
     let numbers = found.into_iter().filter(|(_, record)| record.kind == NUMBER_KIND);
@@ -78,7 +78,8 @@ fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
 fn sample(
     storage: &Storage,
     filter: &ObservationFilter,
-    (first, last): (u64, u64),
+    first: u64,
+    last: u64,
     points: u64,
 ) -> Result<(Vec<IndexedObservation>, bool), RpcError> {
     let forward = |from| ObservationFilter { from, last, ..filter.clone() };

@@ -106,7 +106,7 @@ impl Connection {
     }
 
     /// Makes all reads and writes fail, which causes the task that owns the socket to drop it.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         self.reader.wake();
         self.writer.wake();

@@ -1,7 +1,12 @@
-//! Attributes a request to a client, by its API key or else by its IP address.
+//! Authenticates a request, and attributes it to a client by its API key or else by its IP address.
 use super::ClientId;
+use crate::{Roles, RpcConfig};
 use alloy_primitives::{B256, keccak256};
-use hyper::{HeaderMap, Uri, header::AUTHORIZATION};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use hyper::{
+    HeaderMap, Uri,
+    header::{AUTHORIZATION, ORIGIN, UPGRADE},
+};
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
@@ -10,32 +15,57 @@ use std::{
 /// The API keys and trusted proxies with which clients are identified.
 #[derive(Debug, Default)]
 pub(crate) struct Identity {
-    /// The index of each key, by hash. Hashing prevents the lookup time from leaking information about the keys.
-    keys: BTreeMap<B256, usize>,
+    keys: BTreeMap<Credential, Grant>,
+    requires_key: bool,
     proxies: Vec<IpAddr>,
 }
 
-/// The error for a request with an unknown API key.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct UnknownKey;
+/// The hash of an API key. Hashing prevents the lookup time from leaking information about the keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Credential(B256);
+
+/// The access that a request has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Grant {
+    /// The index of the request's API key, if it has one.
+    key: Option<usize>,
+    pub(crate) roles: Roles,
+}
+
+/// The reason why a request is rejected.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unauthenticated {
+    #[error("an API key is required; send it as a bearer token, as the password of HTTP Basic, or as the URL's path")]
+    MissingKey,
+    #[error("unknown API key")]
+    UnknownKey,
+}
 
 impl Identity {
-    /// Creates the rules. The `X-Forwarded-For` header is trusted only from `proxies`.
-    pub(crate) fn new(keys: &[String], proxies: &[IpAddr]) -> Self {
-        Self { keys: keys.iter().map(keccak256).zip(0..).collect(), proxies: proxies.to_vec() }
+    pub(crate) fn new(config: &RpcConfig) -> Self {
+        let keys = config.keys.iter().enumerate();
+        let keys =
+            keys.map(|(index, key)| (Credential::new(&key.secret), Grant { key: Some(index), roles: key.roles }));
+        Self { keys: keys.collect(), requires_key: config.requires_key, proxies: config.proxies.clone() }
     }
 
-    /// Identifies the client of a request from `address`.
+    /// Returns the access of a request with this credential.
     ///
     /// # Errors
-    /// Returns an error if API keys are configured and the request has an unknown key.
-    pub(crate) fn client(&self, uri: &Uri, headers: &HeaderMap, address: IpAddr) -> Result<ClientId, UnknownKey> {
-        match key(uri, headers) {
-            Some(key) if !self.keys.is_empty() => {
-                self.keys.get(&keccak256(key)).map(|index| ClientId::Key(*index)).ok_or(UnknownKey)
+    /// Returns an error if a key is required and missing, or if keys are configured and this one is unknown.
+    pub(crate) fn authenticate(&self, credential: Option<Credential>) -> Result<Grant, Unauthenticated> {
+        match credential {
+            Some(credential) if self.requires_key || !self.keys.is_empty() => {
+                self.keys.get(&credential).copied().ok_or(Unauthenticated::UnknownKey)
             }
-            _ => Ok(self.origin(headers, address.to_canonical()).into()),
+            None if self.requires_key => Err(Unauthenticated::MissingKey),
+            _ => Ok(Grant { key: None, roles: Roles::ALL }),
         }
+    }
+
+    /// Identifies the client of an authenticated request from `address`.
+    pub(crate) fn client(&self, grant: Grant, headers: &HeaderMap, address: IpAddr) -> ClientId {
+        grant.key.map_or_else(|| self.origin(headers, address.to_canonical()).into(), ClientId::Key)
     }
 
     /// Returns the last address in the forwarding chain that is not a trusted proxy. Earlier addresses can be forged.
@@ -49,10 +79,30 @@ impl Identity {
     }
 }
 
-/// Extracts the API key from `Authorization: Bearer KEY`, or from `http://host/KEY` for clients that only accept a URL.
-fn key<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
-    let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    bearer.or_else(|| uri.path().strip_prefix('/').filter(|key| !key.is_empty()))
+impl Credential {
+    fn new(key: impl AsRef<[u8]>) -> Self {
+        Self(keccak256(key))
+    }
+
+    /// Extracts the API key from the `Authorization` header, or from `http://host/KEY` for clients that only accept a
+    /// URL.
+    pub(crate) fn of_request(uri: &Uri, headers: &HeaderMap) -> Option<Self> {
+        Self::of_headers(headers).or_else(|| uri.path().strip_prefix('/').filter(|key| !key.is_empty()).map(Self::new))
+    }
+
+    /// Extracts a bearer token (RFC 6750) or the password of HTTP Basic (RFC 7617), whose user name is ignored.
+    fn of_headers(headers: &HeaderMap) -> Option<Self> {
+        let (scheme, value) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return Some(Self::new(value));
+        }
+        // A browser adds a remembered password to a WebSocket that any page opens, and CORS does not restrict that.
+        let is_browser_socket = headers.contains_key(UPGRADE) && headers.contains_key(ORIGIN);
+        if !scheme.eq_ignore_ascii_case("basic") || is_browser_socket {
+            return None;
+        }
+        STANDARD.decode(value).ok()?.splitn(2, |byte| *byte == b':').nth(1).map(Self::new)
+    }
 }
 
 /// Parses a forwarded address. Some proxies include the port.
@@ -64,6 +114,7 @@ fn parse(text: &str) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ApiKey;
 
     fn address(text: &str) -> IpAddr {
         text.parse().unwrap()
@@ -77,31 +128,50 @@ mod tests {
         headers
     }
 
-    #[test]
-    fn api_key_takes_precedence_over_address() {
-        let identity = Identity::new(&["first-key".into(), "second-key".into()], &[]);
-        let client = |path: &'static str, lines: &[(&'static str, &str)]| {
-            identity.client(&Uri::from_static(path), &headers(lines), address("192.0.2.1"))
-        };
-        assert_eq!(client("/", &[]), Ok(address("192.0.2.1").into()));
-        assert_eq!(client("/second-key", &[]), Ok(ClientId::Key(1)));
-        assert_eq!(client("/", &[("authorization", "Bearer first-key")]), Ok(ClientId::Key(0)));
-        assert_eq!(client("/third-key", &[]), Err(UnknownKey));
-        assert_eq!(client("/", &[("authorization", "Bearer ")]), Err(UnknownKey));
+    fn identify(config: &RpcConfig, path: &str, lines: &[(&'static str, &str)]) -> Result<ClientId, Unauthenticated> {
+        let (identity, headers) = (Identity::new(config), headers(lines));
+        let grant = identity.authenticate(Credential::of_request(&path.parse().unwrap(), &headers))?;
+        Ok(identity.client(grant, &headers, address("192.0.2.1")))
+    }
+
+    fn with_keys(requires_key: bool) -> RpcConfig {
+        let keys = ["first-key", "second-key"].map(|key| ApiKey { secret: key.into(), roles: Roles::ALL });
+        RpcConfig { keys: keys.into(), requires_key, ..RpcConfig::default() }
     }
 
     #[test]
-    fn accepts_any_path_without_keys() {
-        let client = Identity::default().client(&Uri::from_static("/rpc"), &HeaderMap::new(), address("192.0.2.1"));
-        assert_eq!(client, Ok(address("192.0.2.1").into()));
+    fn api_key_takes_precedence_over_address() {
+        let config = with_keys(false);
+        assert_eq!(identify(&config, "/", &[]), Ok(address("192.0.2.1").into()));
+        assert_eq!(identify(&config, "/second-key", &[]), Ok(ClientId::Key(1)));
+        assert_eq!(identify(&config, "/", &[("authorization", "Bearer first-key")]), Ok(ClientId::Key(0)));
+        assert_eq!(identify(&config, "/third-key", &[]), Err(Unauthenticated::UnknownKey));
+        assert_eq!(identify(&config, "/", &[("authorization", "Bearer ")]), Err(Unauthenticated::UnknownKey));
+    }
+
+    #[test]
+    fn accepts_any_path_without_keys_unless_one_is_required() {
+        assert_eq!(identify(&RpcConfig::default(), "/rpc", &[]), Ok(address("192.0.2.1").into()));
+        let config = RpcConfig { requires_key: true, ..RpcConfig::default() };
+        assert_eq!(identify(&config, "/rpc", &[]), Err(Unauthenticated::UnknownKey));
+        assert_eq!(identify(&config, "/", &[]), Err(Unauthenticated::MissingKey));
+    }
+
+    #[test]
+    fn remembered_password_does_not_open_websocket_for_a_page() {
+        let (config, basic) = (with_keys(true), format!("Basic {}", STANDARD.encode("anyone:second-key")));
+        let lines = [("authorization", basic.as_str()), ("upgrade", "websocket"), ("origin", "https://evil.example")];
+        assert_eq!(identify(&config, "/", &lines[..2]), Ok(ClientId::Key(1)));
+        assert_eq!(identify(&config, "/", &lines), Err(Unauthenticated::MissingKey));
     }
 
     #[test]
     fn trusts_forwarded_header_only_from_proxies() {
-        let identity = Identity::new(&[], &[address("127.0.0.1"), address("10.0.0.1")]);
+        let proxies = vec![address("127.0.0.1"), address("10.0.0.1")];
+        let identity = Identity::new(&RpcConfig { proxies, ..RpcConfig::default() });
         let client = |from: &str, lines: &[&str]| {
             let lines: Vec<_> = lines.iter().map(|line| ("x-forwarded-for", *line)).collect();
-            identity.client(&Uri::from_static("/"), &headers(&lines), address(from)).unwrap()
+            identity.client(identity.authenticate(None).unwrap(), &headers(&lines), address(from))
         };
         let is = |text: &str| ClientId::from(address(text));
         assert_eq!(client("192.0.2.9", &["198.51.100.1"]), is("192.0.2.9"));

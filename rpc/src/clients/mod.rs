@@ -29,7 +29,7 @@ pub(crate) use budget::{Budget, Client, Reservation};
 pub(crate) use connection::{CallGuard, Caller, Connection};
 pub(crate) use exchange::Exchange;
 pub(crate) use heavy_queue::HeavyQueue;
-pub(crate) use identity::{Identity, UnknownKey};
+pub(crate) use identity::{Credential, Identity, Unauthenticated};
 pub(crate) use listener::serve_http;
 pub use listener::serve_pages;
 

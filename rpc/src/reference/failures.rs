@@ -1,5 +1,5 @@
 //! The documented errors. Each has an example, so the codes and messages in the reference come from the code.
-use crate::RpcError;
+use crate::{Role, RpcError};
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_evm_ext::{SimulationError, TraceError, TransactionRule};
 use pervade_storage::StorageError;
@@ -27,9 +27,12 @@ const fn failure(name: &'static str, when: &'static str, example: fn() -> RpcErr
 }
 
 /// The errors that any call can return.
-pub(super) static GENERAL: [DocumentedError; 3] = [
+pub(super) static GENERAL: [DocumentedError; 4] = [
     failure("method", "The method does not exist, or its namespace is not enabled.", || RpcError::MethodNotFound {
         method: "eth_mine".into(),
+    }),
+    failure("role", "The API key does not have the role that the method requires.", || RpcError::RoleRequired {
+        role: Role::Send,
     }),
     failure("parameters", "Parameters are missing, too many, or malformed.", || RpcError::MissingArgument { index: 0 }),
     failure("busy", "Too many of the client's heavy calls are already queued.", || RpcError::Busy),

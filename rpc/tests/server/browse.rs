@@ -74,6 +74,7 @@ fn reading(number: u64) -> ObservationRecord {
         number: U256::from(number * 10),
         exponent: -1,
         time_ms: 1_000 * number,
+        time_source: 0,
         unit: "Cel".into(),
         data: Bytes::new(),
     }

@@ -1,7 +1,7 @@
 //! Tests that one client cannot exhaust shared resources. Clients are identified by their loopback address: 127.0.0.1,
 //! 127.0.0.2 and so on.
 
-use super::harness::{TestNode, config, limited};
+use super::harness::{TestNode, api_key, config, limited};
 use serde_json::{Value, json};
 use std::{future::Future, net::SocketAddr, pin::pin, time::Duration};
 use tokio::{
@@ -153,7 +153,7 @@ async fn incomplete_requests_are_limited_by_memory_budget() {
 #[tokio::test(flavor = "multi_thread")]
 async fn api_key_has_own_budget_and_unknown_key_is_rejected() {
     let mut config = config();
-    config.keys = vec!["0123456789abcdef".into()];
+    config.keys = vec![api_key("0123456789abcdef", "read")];
     config.limits.filters_max = 2;
     let node = TestNode::start_with(config, |_| ()).await;
     let filter = call("eth_newBlockFilter", json!([]));

@@ -8,7 +8,7 @@ use alloy_signer_local::PrivateKeySigner;
 use jsonrpsee::ws_client::{WsClient, WsClientBuilder};
 use pervade_chainspec::ChainSpec;
 use pervade_evm_ext::{ProposalAttributes, propose_block};
-use pervade_rpc::{ObservedBlock, RpcConfig, RpcContext, RpcHandle, RpcLimits, serve};
+use pervade_rpc::{ApiKey, ObservedBlock, RpcConfig, RpcContext, RpcHandle, RpcLimits, serve};
 use pervade_storage::{ExecutedBlock, Storage, StorageOptions, Transaction};
 use pervade_txpool::{PoolConfig, TxPool};
 use serde_json::{Value, json};
@@ -49,6 +49,11 @@ pub fn config() -> RpcConfig {
         ws_api: api(),
         ..RpcConfig::default()
     }
+}
+
+/// Returns an API key with a list of roles.
+pub fn api_key(secret: &str, roles: &str) -> ApiKey {
+    ApiKey { secret: secret.into(), roles: roles.parse().unwrap() }
 }
 
 /// Returns the default configuration with modified limits.

@@ -1,6 +1,6 @@
 //! Tests HTTP/2, where streams share a socket but have the same budgets and timeouts as HTTP/1.1 requests.
 
-use super::harness::{TestNode, config, limited};
+use super::harness::{TestNode, api_key, config, limited};
 use futures_util::{future::select_all, stream};
 use http_body_util::{BodyExt, Full, StreamBody, combinators::BoxBody};
 use hyper::{
@@ -170,10 +170,22 @@ async fn body_is_charged_when_its_length_is_announced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_stream_needs_its_own_api_key() {
+    let config = RpcConfig { keys: vec![api_key("reader", "read")], requires_key: true, ..config() };
+    let node = TestNode::start_with(config, |_| ()).await;
+    let mut client = connect(&node).await;
+    for (key, status) in [("Bearer reader", StatusCode::OK), ("", StatusCode::UNAUTHORIZED)] {
+        let mut request = call("eth_blockNumber", json!([]));
+        request.headers_mut().insert(AUTHORIZATION, key.parse().unwrap());
+        assert_eq!(with_timeout(client.send_request(request)).await.unwrap().status(), status);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn resets_only_the_stream_with_unread_response() {
     const LARGE_BYTES: usize = 4_000_000;
     let mut config = limited(|limits| limits.unread_responses_bytes_max = 3 * LARGE_BYTES);
-    config.keys = vec!["0123456789abcdef".into()];
+    config.keys = vec![api_key("0123456789abcdef", "read")];
     let node = TestNode::start_with(config, |_| ()).await;
     // Identify the client first by its address and then by its API key.
     for key in ["", "Bearer 0123456789abcdef"] {

@@ -25,6 +25,7 @@ fn record(number: u64, origin: ObservationOrigin) -> ObservationRecord {
         number: U256::from(number * 100 + 5),
         exponent: -2,
         time_ms: 1_000 * number,
+        time_source: 2,
         unit: "Cel".into(),
         data: Bytes::new(),
     }
@@ -68,6 +69,7 @@ async fn asset_history_includes_provenance_and_decoded_value() {
         (&observation["value"], &observation["unit"], &observation["exponent"]),
         (&json!(2.05), &json!("Cel"), &json!(-2))
     );
+    assert_eq!(observation["timeSource"], "fallback");
     assert_eq!(
         (&observation["kind"], &observation["timeMs"], &observation["iri"]),
         (&json!("number"), &json!("0x7d0"), &Value::Null)

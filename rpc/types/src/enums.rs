@@ -1,4 +1,4 @@
-//! The JSON names of the enums in `IThings`.
+//! The JSON names of the enums in `IThings` and `ISemantics`.
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,19 @@ abi_enum! {
         /// The thing has no key.
         #[default]
         None = "none",
+    }
+}
+
+abi_enum! {
+    /// The origin of an observation's time (`ISemantics.TimeSource`).
+    TimeSource {
+        /// A timestamp in the payload.
+        #[default]
+        Payload = "payload",
+        /// The message's own time.
+        Message = "message",
+        /// A substitute for a time that was missing or implausible.
+        Fallback = "fallback",
     }
 }
 

@@ -27,6 +27,10 @@ pub struct GatewayStatus {
     pub subscriptions: usize,
     /// The number of device messages that are not on chain yet.
     pub messages: usize,
+    /// The number of lookups of changed things, and of policy checks for their subscriptions, that are in progress.
+    pub lookups: usize,
+    /// The tenants that the gateway serves.
+    pub tenants: Vec<TenantStatus>,
     /// Whether the last transaction failed for insufficient funds.
     pub unfunded: bool,
     /// The problem that currently blocks the gateway and how to fix it, or an empty string.
@@ -39,6 +43,42 @@ pub struct GatewayStatus {
     pub subscription_errors: VecDeque<SubscriptionError>,
     /// The devices that publish on a fleet's topics but are not enrolled, by the thing ID that they would get.
     pub waiting: BTreeMap<B256, WaitingDevice>,
+}
+
+impl GatewayStatus {
+    /// Returns the tenant that covers an owner, or `None` if the gateway does not serve it.
+    pub fn tenant_of(&self, owner: Address) -> Option<&TenantStatus> {
+        let find = |account| self.tenants.iter().find(|tenant| tenant.account == account);
+        find(Some(owner)).or_else(|| find(None))
+    }
+}
+
+/// A tenant's use of its budget and of its shares of a gateway.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TenantStatus {
+    /// The tenant's account, or `None` for the tenant `*`, which all other accounts share.
+    pub account: Option<Address>,
+    /// The gas that counts toward the current period.
+    pub gas_used: u64,
+    /// The gas budget for one period, or `None` if there is no limit.
+    pub gas_budget: Option<u64>,
+    /// The length of a period in seconds.
+    pub period_seconds: u64,
+    /// The number of active subscriptions.
+    pub subscriptions: usize,
+    /// The tenant's share of the subscriptions.
+    pub subscriptions_max: usize,
+    /// The number of running attempts.
+    pub attempts: usize,
+    /// The tenant's share of the concurrent attempts.
+    pub attempts_max: usize,
+    /// The number of device messages that are not on chain yet.
+    pub messages: usize,
+    /// The number of such messages at which the tenant's subscriptions pause.
+    pub messages_max: usize,
+    /// The reason why the tenant is held back and how to fix it, or an empty string.
+    pub problem: String,
 }
 
 /// A device that is waiting for the fleet's owner to enroll it.

@@ -35,9 +35,12 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 #[cfg(feature = "serde")]
 pub use {
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
-    enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TrustLevel},
-    gateway::{AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, WaitingDevice},
+    enums::{Aggregation, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
+    gateway::{AttemptFailure, GatewayStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice},
     observations::{ObservationEntry, ObservationPage, ObservedValue, SourceLog},
-    status::{ClusterStatus, MemberStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus, ValidatorsResponse},
+    status::{
+        ChainTimeAhead, ClusterStatus, JoinStatus, MemberStatus, NodeStatus, PeerStatus, ProposerStatus, StallStatus,
+        ValidatorsResponse,
+    },
     things::{ContentRange, RegisteredThing, RequestPage, ThingPage, ThingRequest, ThingSummary},
 };

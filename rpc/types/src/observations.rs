@@ -1,5 +1,5 @@
 //! The responses of the methods that query the observation index.
-use crate::TrustLevel;
+use crate::{TimeSource, TrustLevel};
 use alloc::{borrow::Cow, boxed::Box, string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use serde::{Deserialize, Serialize};
@@ -83,6 +83,8 @@ pub struct ObservedValue {
     pub data: Bytes,
     /// The time of the observation, in Unix milliseconds.
     pub time_ms: U64,
+    /// The origin of the time.
+    pub time_source: TimeSource,
 }
 
 /// The log from which an observation was derived.

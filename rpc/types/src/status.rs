@@ -22,6 +22,9 @@ pub struct NodeStatus {
     pub hash: B256,
     /// The timestamp of the latest block, in Unix seconds.
     pub timestamp: U64,
+    /// The lead of [`Self::timestamp`] over this host's clock, if it is too large to be ordinary clock skew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chain_time_ahead: Option<ChainTimeAhead>,
     /// The highest block number that this node has or that a peer reports.
     pub highest: U64,
     /// The difference between [`Self::highest`] and [`Self::number`].
@@ -33,6 +36,45 @@ pub struct NodeStatus {
     /// The state of consensus and of the peer-to-peer network, or `None` on a node without a network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterStatus>,
+    /// The progress of the snapshot download, while the node has no state yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<JoinStatus>,
+}
+
+/// The progress of a snapshot download.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct JoinStatus {
+    /// The number of the snapshot's block, or 0 until a snapshot is chosen.
+    pub number: u64,
+    /// The total number of pieces, each about 1 MiB.
+    pub pieces: usize,
+    /// The number of pieces stored so far.
+    pub done: usize,
+    /// The number of peers that offer the snapshot.
+    pub peers: usize,
+}
+
+/// The lead of the chain's time over a host's clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChainTimeAhead {
+    /// The timestamp of the latest block minus the host's time, in seconds.
+    pub seconds: u64,
+    /// The consequences, for the operator.
+    pub effect: Cow<'static, str>,
+}
+
+impl ChainTimeAhead {
+    /// The largest lead that counts as ordinary clock skew, in seconds.
+    pub const TOLERANCE_SECONDS: u64 = 5;
+
+    /// Compares the timestamp of the latest block with the host's time, both in Unix seconds.
+    pub fn measure(timestamp: u64, host: u64) -> Option<Self> {
+        let seconds = timestamp.saturating_sub(host);
+        let effect = "unless this host's clock is wrong, block time stands still until the real time catches up: timers, \
+                      deadlines and silence triggers are delayed, and readings are dated in the future";
+        (seconds > Self::TOLERANCE_SECONDS).then_some(Self { seconds, effect: effect.into() })
+    }
 }
 
 /// A validator and its recent participation in consensus.
@@ -152,4 +194,15 @@ pub struct ValidatorsResponse {
     pub hash: B256,
     /// The validators.
     pub validators: Vec<ValidatorConfig>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chain_time_is_ahead_only_beyond_the_tolerance() {
+        let lead = |timestamp| ChainTimeAhead::measure(timestamp, 100).map(|ahead| ahead.seconds);
+        assert_eq!([0, 105, 106].map(lead), [None, None, Some(6)]);
+    }
 }

@@ -3,13 +3,13 @@ import { estimateContractGas, getBlockNumber, readContract, waitForTransactionRe
 import { Device, THINGS_ADDRESS, thingName } from './device.js';
 import { semanticsAbi, thingsAbi } from './interfaces.js';
 import { keyTypes } from './keys.js';
-import { fromHistory, kinds, valueOf } from './observations.js';
+import { fromHistory, kinds, timeSources, valueOf } from './observations.js';
 import { formats, propertyOf } from './vocabulary.js';
 const SEMANTICS_ADDRESS = '0x0000000000000000000000000000000000007103';
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
- * Extra gas for other accounts' callbacks and triggers, which estimates omit because they run at a gas price of zero.
+ * Extra gas for scheduling calls and settling fees, which estimates can omit because they run at a gas price of zero.
  */
 const GAS_MARGIN = 300000n;
 const UINT64_MAX = 2n ** 64n - 1n;
@@ -139,7 +139,9 @@ export function pervadeActions(client) {
                     return [];
                 const { number, exponent, data, unit, timeMs } = stored;
                 const value = valueOf(kinds[stored.kind] ?? 'bytes', number, exponent, data);
-                return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time: new Date(Number(timeMs)), source }]];
+                const time = new Date(Number(timeMs));
+                const timeSource = timeSources[stored.timeSource] ?? 'fallback';
+                return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time, timeSource, source }]];
             }));
             return Object.fromEntries(found.flat());
         },

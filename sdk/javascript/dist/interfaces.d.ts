@@ -1,5 +1,12 @@
 /** contracts/IThings.sol */
 export declare const thingsAbi: readonly [{
+    readonly inputs: readonly [{
+        readonly name: "until";
+        readonly type: "uint64";
+    }];
+    readonly name: "Bound";
+    readonly type: "error";
+}, {
     readonly inputs: readonly [];
     readonly name: "CallerIsNotContract";
     readonly type: "error";
@@ -17,6 +24,10 @@ export declare const thingsAbi: readonly [{
 }, {
     readonly inputs: readonly [];
     readonly name: "InternalError";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
+    readonly name: "InvalidBindingGrant";
     readonly type: "error";
 }, {
     readonly inputs: readonly [];
@@ -99,6 +110,20 @@ export declare const thingsAbi: readonly [{
         readonly type: "address";
     }];
     readonly name: "NotAuthorized";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "consumer";
+        readonly type: "address";
+    }];
+    readonly name: "NotBound";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "NotExposure";
     readonly type: "error";
 }, {
     readonly inputs: readonly [{
@@ -228,6 +253,36 @@ export declare const thingsAbi: readonly [{
         readonly type: "bytes";
     }];
     readonly name: "ActionFailed";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "consumer";
+        readonly type: "address";
+    }, {
+        readonly indexed: false;
+        readonly name: "expiry";
+        readonly type: "uint64";
+    }];
+    readonly name: "BindingGranted";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "consumer";
+        readonly type: "address";
+    }];
+    readonly name: "BindingReleased";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -377,6 +432,23 @@ export declare const thingsAbi: readonly [{
         readonly type: "uint16";
     }];
     readonly name: "MessageRejected";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly indexed: false;
+        readonly name: "messages";
+        readonly type: "uint64";
+    }];
+    readonly name: "MessagesSkipped";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -548,7 +620,7 @@ export declare const thingsAbi: readonly [{
         readonly name: "triggerId";
         readonly type: "uint256";
     }];
-    readonly name: "TriggerSuspended";
+    readonly name: "TriggerResumed";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -558,14 +630,64 @@ export declare const thingsAbi: readonly [{
         readonly type: "uint256";
     }, {
         readonly indexed: false;
+        readonly name: "reason";
+        readonly type: "uint8";
+    }];
+    readonly name: "TriggerSuspended";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: true;
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly components: readonly [{
+            readonly name: "kind";
+            readonly type: "uint8";
+        }, {
+            readonly name: "number";
+            readonly type: "uint64";
+        }, {
+            readonly name: "dropped";
+            readonly type: "uint64";
+        }, {
+            readonly name: "thing";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "subject";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "value";
+            readonly type: "int256";
+        }, {
+            readonly name: "exponent";
+            readonly type: "int8";
+        }, {
+            readonly name: "timeMs";
+            readonly type: "uint64";
+        }, {
+            readonly name: "late";
+            readonly type: "bool";
+        }];
+        readonly indexed: false;
         readonly name: "firing";
-        readonly type: "uint32";
+        readonly type: "tuple";
     }, {
         readonly indexed: false;
         readonly name: "succeeded";
         readonly type: "bool";
     }];
     readonly name: "Triggered";
+    readonly type: "event";
+}, {
+    readonly anonymous: false;
+    readonly inputs: readonly [{
+        readonly indexed: false;
+        readonly name: "gas";
+        readonly type: "uint256";
+    }];
+    readonly name: "TriggersEvaluated";
     readonly type: "event";
 }, {
     readonly anonymous: false;
@@ -628,6 +750,21 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "consumer";
+        readonly type: "address";
+    }];
+    readonly name: "boundUntil";
+    readonly outputs: readonly [{
+        readonly name: "expiry";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "requestId";
         readonly type: "uint256";
     }];
@@ -647,11 +784,26 @@ export declare const thingsAbi: readonly [{
             readonly name: "otherThing";
             readonly type: "bytes32";
         }, {
+            readonly name: "subject";
+            readonly type: "bytes32";
+        }, {
             readonly name: "model";
             readonly type: "bytes32";
         }, {
             readonly name: "property";
             readonly type: "bytes32";
+        }, {
+            readonly name: "mappingId";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "minTrustLevel";
+            readonly type: "uint8";
+        }, {
+            readonly name: "startTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "endTime";
+            readonly type: "uint64";
         }, {
             readonly name: "comparison";
             readonly type: "uint8";
@@ -665,19 +817,25 @@ export declare const thingsAbi: readonly [{
             readonly name: "hysteresis";
             readonly type: "uint256";
         }, {
-            readonly name: "radiusMeters";
+            readonly name: "minReadings";
             readonly type: "uint32";
         }, {
-            readonly name: "maxAge";
-            readonly type: "uint64";
-        }, {
-            readonly name: "firstTime";
+            readonly name: "duration";
             readonly type: "uint64";
         }, {
             readonly name: "interval";
             readonly type: "uint64";
         }, {
+            readonly name: "radiusMeters";
+            readonly type: "uint32";
+        }, {
+            readonly name: "area";
+            readonly type: "int256[]";
+        }, {
             readonly name: "maxFirings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxPending";
             readonly type: "uint32";
         }, {
             readonly name: "action";
@@ -693,73 +851,6 @@ export declare const thingsAbi: readonly [{
         readonly type: "tuple";
     }];
     readonly name: "createTrigger";
-    readonly outputs: readonly [{
-        readonly name: "triggerId";
-        readonly type: "uint256";
-    }];
-    readonly stateMutability: "payable";
-    readonly type: "function";
-}, {
-    readonly inputs: readonly [{
-        readonly components: readonly [{
-            readonly name: "kind";
-            readonly type: "uint8";
-        }, {
-            readonly name: "thing";
-            readonly type: "bytes32";
-        }, {
-            readonly name: "otherThing";
-            readonly type: "bytes32";
-        }, {
-            readonly name: "model";
-            readonly type: "bytes32";
-        }, {
-            readonly name: "property";
-            readonly type: "bytes32";
-        }, {
-            readonly name: "comparison";
-            readonly type: "uint8";
-        }, {
-            readonly name: "threshold";
-            readonly type: "int256";
-        }, {
-            readonly name: "exponent";
-            readonly type: "int8";
-        }, {
-            readonly name: "hysteresis";
-            readonly type: "uint256";
-        }, {
-            readonly name: "radiusMeters";
-            readonly type: "uint32";
-        }, {
-            readonly name: "maxAge";
-            readonly type: "uint64";
-        }, {
-            readonly name: "firstTime";
-            readonly type: "uint64";
-        }, {
-            readonly name: "interval";
-            readonly type: "uint64";
-        }, {
-            readonly name: "maxFirings";
-            readonly type: "uint32";
-        }, {
-            readonly name: "action";
-            readonly type: "bytes4";
-        }, {
-            readonly name: "actionGas";
-            readonly type: "uint32";
-        }, {
-            readonly name: "maxFeePerGas";
-            readonly type: "uint128";
-        }];
-        readonly name: "trigger";
-        readonly type: "tuple";
-    }, {
-        readonly name: "minimum";
-        readonly type: "uint8";
-    }];
-    readonly name: "createTriggerWithTrustLevel";
     readonly outputs: readonly [{
         readonly name: "triggerId";
         readonly type: "uint256";
@@ -807,6 +898,36 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }, {
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "subject";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "fromTime";
+        readonly type: "uint64";
+    }, {
+        readonly name: "toTime";
+        readonly type: "uint64";
+    }];
+    readonly name: "exposureOf";
+    readonly outputs: readonly [{
+        readonly name: "exposedSeconds";
+        readonly type: "uint64";
+    }, {
+        readonly name: "coveredSeconds";
+        readonly type: "uint64";
+    }, {
+        readonly name: "totalSeconds";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "account";
         readonly type: "address";
     }];
@@ -841,6 +962,24 @@ export declare const thingsAbi: readonly [{
         readonly type: "uint64";
     }];
     readonly name: "grant";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "consumer";
+        readonly type: "address";
+    }, {
+        readonly name: "operations";
+        readonly type: "uint8";
+    }, {
+        readonly name: "expiry";
+        readonly type: "uint64";
+    }];
+    readonly name: "grantBinding";
     readonly outputs: readonly [];
     readonly stateMutability: "nonpayable";
     readonly type: "function";
@@ -1108,6 +1247,18 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "thing";
+        readonly type: "bytes32";
+    }, {
+        readonly name: "consumer";
+        readonly type: "address";
+    }];
+    readonly name: "releaseBinding";
+    readonly outputs: readonly [];
+    readonly stateMutability: "nonpayable";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "requestId";
         readonly type: "uint256";
     }, {
@@ -1335,6 +1486,18 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly name: "triggerId";
+        readonly type: "uint256";
+    }];
+    readonly name: "skippedOf";
+    readonly outputs: readonly [{
+        readonly name: "messages";
+        readonly type: "uint64";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "requestId";
         readonly type: "uint256";
     }];
@@ -1392,6 +1555,91 @@ export declare const thingsAbi: readonly [{
     readonly type: "function";
 }, {
     readonly inputs: readonly [{
+        readonly components: readonly [{
+            readonly name: "kind";
+            readonly type: "uint8";
+        }, {
+            readonly name: "thing";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "otherThing";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "subject";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "model";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "property";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "mappingId";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "minTrustLevel";
+            readonly type: "uint8";
+        }, {
+            readonly name: "startTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "endTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "comparison";
+            readonly type: "uint8";
+        }, {
+            readonly name: "threshold";
+            readonly type: "int256";
+        }, {
+            readonly name: "exponent";
+            readonly type: "int8";
+        }, {
+            readonly name: "hysteresis";
+            readonly type: "uint256";
+        }, {
+            readonly name: "minReadings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "duration";
+            readonly type: "uint64";
+        }, {
+            readonly name: "interval";
+            readonly type: "uint64";
+        }, {
+            readonly name: "radiusMeters";
+            readonly type: "uint32";
+        }, {
+            readonly name: "area";
+            readonly type: "int256[]";
+        }, {
+            readonly name: "maxFirings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxPending";
+            readonly type: "uint32";
+        }, {
+            readonly name: "action";
+            readonly type: "bytes4";
+        }, {
+            readonly name: "actionGas";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxFeePerGas";
+            readonly type: "uint128";
+        }];
+        readonly name: "trigger";
+        readonly type: "tuple";
+    }];
+    readonly name: "triggerDeposit";
+    readonly outputs: readonly [{
+        readonly name: "value";
+        readonly type: "uint256";
+    }];
+    readonly stateMutability: "view";
+    readonly type: "function";
+}, {
+    readonly inputs: readonly [{
         readonly name: "triggerId";
         readonly type: "uint256";
     }];
@@ -1410,11 +1658,26 @@ export declare const thingsAbi: readonly [{
             readonly name: "otherThing";
             readonly type: "bytes32";
         }, {
+            readonly name: "subject";
+            readonly type: "bytes32";
+        }, {
             readonly name: "model";
             readonly type: "bytes32";
         }, {
             readonly name: "property";
             readonly type: "bytes32";
+        }, {
+            readonly name: "mappingId";
+            readonly type: "bytes32";
+        }, {
+            readonly name: "minTrustLevel";
+            readonly type: "uint8";
+        }, {
+            readonly name: "startTime";
+            readonly type: "uint64";
+        }, {
+            readonly name: "endTime";
+            readonly type: "uint64";
         }, {
             readonly name: "comparison";
             readonly type: "uint8";
@@ -1428,19 +1691,25 @@ export declare const thingsAbi: readonly [{
             readonly name: "hysteresis";
             readonly type: "uint256";
         }, {
-            readonly name: "radiusMeters";
+            readonly name: "minReadings";
             readonly type: "uint32";
         }, {
-            readonly name: "maxAge";
-            readonly type: "uint64";
-        }, {
-            readonly name: "firstTime";
+            readonly name: "duration";
             readonly type: "uint64";
         }, {
             readonly name: "interval";
             readonly type: "uint64";
         }, {
+            readonly name: "radiusMeters";
+            readonly type: "uint32";
+        }, {
+            readonly name: "area";
+            readonly type: "int256[]";
+        }, {
             readonly name: "maxFirings";
+            readonly type: "uint32";
+        }, {
+            readonly name: "maxPending";
             readonly type: "uint32";
         }, {
             readonly name: "action";
@@ -1455,23 +1724,14 @@ export declare const thingsAbi: readonly [{
         readonly name: "trigger";
         readonly type: "tuple";
     }, {
-        readonly name: "firings";
-        readonly type: "uint32";
-    }, {
-        readonly name: "suspended";
-        readonly type: "bool";
-    }];
-    readonly stateMutability: "view";
-    readonly type: "function";
-}, {
-    readonly inputs: readonly [{
-        readonly name: "triggerId";
-        readonly type: "uint256";
-    }];
-    readonly name: "triggerTrustLevelOf";
-    readonly outputs: readonly [{
-        readonly name: "minimum";
+        readonly name: "status";
         readonly type: "uint8";
+    }, {
+        readonly name: "firings";
+        readonly type: "uint64";
+    }, {
+        readonly name: "pending_";
+        readonly type: "uint32";
     }];
     readonly stateMutability: "view";
     readonly type: "function";
@@ -2914,6 +3174,20 @@ export declare const semanticsAbi: readonly [{
     readonly type: "error";
 }, {
     readonly inputs: readonly [];
+    readonly name: "TimeNotFound";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [{
+        readonly name: "timeMs";
+        readonly type: "uint64";
+    }, {
+        readonly name: "toleranceSeconds";
+        readonly type: "uint64";
+    }];
+    readonly name: "TimeTooOld";
+    readonly type: "error";
+}, {
+    readonly inputs: readonly [];
     readonly name: "TransferFailed";
     readonly type: "error";
 }, {
@@ -3052,6 +3326,9 @@ export declare const semanticsAbi: readonly [{
         }, {
             readonly name: "timeMs";
             readonly type: "uint64";
+        }, {
+            readonly name: "timeSource";
+            readonly type: "uint8";
         }];
         readonly indexed: false;
         readonly name: "observation";
@@ -3303,6 +3580,9 @@ export declare const semanticsAbi: readonly [{
         }, {
             readonly name: "timeMs";
             readonly type: "uint64";
+        }, {
+            readonly name: "timeSource";
+            readonly type: "uint8";
         }];
         readonly name: "";
         readonly type: "tuple";
@@ -3401,6 +3681,9 @@ export declare const semanticsAbi: readonly [{
         }, {
             readonly name: "timeMs";
             readonly type: "uint64";
+        }, {
+            readonly name: "timeSource";
+            readonly type: "uint8";
         }];
         readonly name: "";
         readonly type: "tuple[]";

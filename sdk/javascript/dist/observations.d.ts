@@ -19,6 +19,8 @@ export type Observation = {
         exponent: number;
     };
     time: Date;
+    /** The origin of `time`. `fallback` means that the device's time was missing or implausible. */
+    timeSource: TimeSource;
     /** The thing or account that reported the value. */
     source: Hex;
     /** The block number. Like the fields below, it is only set for observations from the history. */
@@ -29,6 +31,9 @@ export type Observation = {
 };
 /** The members of `ISemantics.ValueKind`, in order. */
 export declare const kinds: readonly ['number', 'text', 'bool', 'bytes', 'position'];
+/** The members of `ISemantics.TimeSource`, in order. */
+export declare const timeSources: readonly ['payload', 'message', 'fallback'];
+export type TimeSource = (typeof timeSources)[number];
 export declare function valueOf(kind: (typeof kinds)[number], number: bigint, exponent: number, data: Hex): ObservedValue;
 /** An entry of `pervade_getObservations`. */
 export type HistoryEntry = {
@@ -47,6 +52,7 @@ export type HistoryEntry = {
         exponent: number;
         data: Hex;
         timeMs: Hex;
+        timeSource: TimeSource;
     };
 };
 export declare function fromHistory({ blockNumber, transactionHash, source, trustLevel, observation }: HistoryEntry): Observation;

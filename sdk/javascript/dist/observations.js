@@ -1,6 +1,8 @@
 import { hexToBigInt, hexToString } from 'viem';
 /** The members of `ISemantics.ValueKind`, in order. */
 export const kinds = ['number', 'text', 'bool', 'bytes', 'position'];
+/** The members of `ISemantics.TimeSource`, in order. */
+export const timeSources = ['payload', 'message', 'fallback'];
 export function valueOf(kind, number, exponent, data) {
     if (kind === 'number')
         return Number(`${number}e${exponent}`);
@@ -21,6 +23,7 @@ export function fromHistory({ blockNumber, transactionHash, source, trustLevel, 
         unit: observation.unit,
         exact: { number, exponent: observation.exponent },
         time: new Date(Number(observation.timeMs)),
+        timeSource: observation.timeSource,
         source,
         blockNumber: BigInt(blockNumber),
         transactionHash,

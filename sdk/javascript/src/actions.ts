@@ -6,14 +6,14 @@ import { estimateContractGas, getBlockNumber, readContract, waitForTransactionRe
 import { Device, THINGS_ADDRESS, thingName, type Message, type Thing } from './device.js';
 import { semanticsAbi, thingsAbi } from './interfaces.js';
 import { keyTypes } from './keys.js';
-import { fromHistory, kinds, valueOf, type HistoryEntry, type Observation } from './observations.js';
+import { fromHistory, kinds, timeSources, valueOf, type HistoryEntry, type Observation } from './observations.js';
 import { formats, propertyOf, type Model } from './vocabulary.js';
 
 const SEMANTICS_ADDRESS = '0x0000000000000000000000000000000000007103';
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;
 /**
- * Extra gas for other accounts' callbacks and triggers, which estimates omit because they run at a gas price of zero.
+ * Extra gas for scheduling calls and settling fees, which estimates can omit because they run at a gas price of zero.
  */
 const GAS_MARGIN = 300_000n;
 const UINT64_MAX = 2n ** 64n - 1n;
@@ -171,7 +171,9 @@ export function pervadeActions(client: AnyClient) {
         if (!stored) return [];
         const { number, exponent, data, unit, timeMs } = stored;
         const value = valueOf(kinds[stored.kind] ?? 'bytes', number, exponent, data);
-        return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time: new Date(Number(timeMs)), source }] as const];
+        const time = new Date(Number(timeMs));
+        const timeSource = timeSources[stored.timeSource] ?? 'fallback';
+        return [[iri, { subject: subjectId, property: iri, value, unit, exact: { number, exponent }, time, timeSource, source }] as const];
       }));
       return Object.fromEntries(found.flat());
     },

@@ -13,4 +13,4 @@ export { Device, messageFromJson, messageToJson, thingName, THINGS_ADDRESS, type
 export { explainRevert } from './errors.js';
 export { contractDatabaseAbi, governanceAbi, semanticsAbi, thingsAbi } from './interfaces.js';
 export { ed25519Key, keyTypes, p256Key, secp256k1Key, type Key, type KeyType } from './keys.js';
-export type { Observation, ObservedValue, Position } from './observations.js';
+export type { Observation, ObservedValue, Position, TimeSource } from './observations.js';

@@ -15,6 +15,8 @@ export type Observation = {
   /** The exact numeric value, `number * 10 ** exponent`. */
   exact: { number: bigint; exponent: number };
   time: Date;
+  /** The origin of `time`. `fallback` means that the device's time was missing or implausible. */
+  timeSource: TimeSource;
   /** The thing or account that reported the value. */
   source: Hex;
   /** The block number. Like the fields below, it is only set for observations from the history. */
@@ -26,6 +28,10 @@ export type Observation = {
 
 /** The members of `ISemantics.ValueKind`, in order. */
 export const kinds = ['number', 'text', 'bool', 'bytes', 'position'] as const;
+
+/** The members of `ISemantics.TimeSource`, in order. */
+export const timeSources = ['payload', 'message', 'fallback'] as const;
+export type TimeSource = (typeof timeSources)[number];
 
 export function valueOf(kind: (typeof kinds)[number], number: bigint, exponent: number, data: Hex): ObservedValue {
   if (kind === 'number') return Number(`${number}e${exponent}`);
@@ -40,7 +46,7 @@ export type HistoryEntry = {
   blockNumber: Hex; transactionHash: Hex; source: Hex; mappingId: Hex; trustLevel?: Observation['trustLevel'];
   observation: {
     subject: Hex; property: Hex; iri: string | null; kind: (typeof kinds)[number]; unit: string; number: Hex; exponent: number; data: Hex;
-    timeMs: Hex;
+    timeMs: Hex; timeSource: TimeSource;
   };
 };
 
@@ -53,6 +59,7 @@ export function fromHistory({ blockNumber, transactionHash, source, trustLevel, 
     unit: observation.unit,
     exact: { number, exponent: observation.exponent },
     time: new Date(Number(observation.timeMs)),
+    timeSource: observation.timeSource,
     source,
     blockNumber: BigInt(blockNumber),
     transactionHash,

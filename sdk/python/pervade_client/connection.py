@@ -26,7 +26,7 @@ TRANSACTION_GAS_MAX = 1 << 24
 """The transaction gas limit that every chain allows (EIP-7825)."""
 
 GAS_MARGIN = 300_000
-"""Extra gas for other accounts' callbacks and triggers, which estimates omit because they run at a gas price of zero.
+"""Extra gas for scheduling calls and settling fees, which estimates can omit because they run at a gas price of zero.
 """
 
 

@@ -10,6 +10,9 @@ from typing import Any, NamedTuple
 KINDS = ["number", "text", "bool", "bytes", "position"]
 """The members of `ISemantics.ValueKind`, in order."""
 
+TIME_SOURCES = ["payload", "message", "fallback"]
+"""The members of `ISemantics.TimeSource`, in order."""
+
 
 class Position(NamedTuple):
     """A WGS 84 position in degrees."""
@@ -22,6 +25,8 @@ class Position(NamedTuple):
 class Observation:
     """A value that a mapping decoded, with its subject, property, unit and time. Numbers are exact.
 
+    `time_source` is "payload", "message", or "fallback" if the device's time was missing or implausible.
+
     `block`, `transaction` and `trust_level` are only set for observations from the history. `trust_level` is "device",
     "quorum" or "gateway", or `None` if the source is not a thing.
     """
@@ -31,6 +36,7 @@ class Observation:
     value: Decimal | str | bool | bytes | Position
     unit: str
     time: datetime
+    time_source: str
     source: str
     block: int | None = None
     transaction: str | None = None
@@ -65,6 +71,6 @@ def from_history(entry: Any) -> Observation:
     return Observation(
         subject=fields["subject"], property=fields["iri"] or fields["property"],
         value=value_of(fields["kind"], number, fields["exponent"], bytes.fromhex(fields["data"][2:])), unit=fields["unit"],
-        time=time_of(int(fields["timeMs"], 16)), source=entry["source"], block=int(entry["blockNumber"], 16),
-        transaction=entry["transactionHash"], trust_level=entry.get("trustLevel"),
+        time=time_of(int(fields["timeMs"], 16)), time_source=fields["timeSource"], source=entry["source"],
+        block=int(entry["blockNumber"], 16), transaction=entry["transactionHash"], trust_level=entry.get("trustLevel"),
     )

@@ -22,7 +22,7 @@ from web3.types import TxReceipt
 
 from .connection import INTERFACES, RevertError, with_margin
 from .device import THINGS_ADDRESS, Device, Message, thing_name
-from .observations import KINDS, Observation, from_history, time_of, value_of
+from .observations import KINDS, TIME_SOURCES, Observation, from_history, time_of, value_of
 
 DATABASE_ADDRESS = "0x0000000000000000000000000000000000007102"
 SEMANTICS_ADDRESS = "0x0000000000000000000000000000000000007103"
@@ -175,9 +175,10 @@ class Pervade(Module):
                 stored = self.semantics.functions.latest(source, subject_id, model, name).call()
             except ContractLogicError:
                 continue  # The thing has never reported this property.
-            _, _, kind, number, exponent, data, unit, time_ms = stored
+            _, _, kind, number, exponent, data, unit, time_ms, time_source = stored
             value = value_of(KINDS[kind], number, exponent, data)
-            found[iri] = Observation("0x" + subject_id.hex(), iri, value, unit, time_of(time_ms), "0x" + source.hex())
+            found[iri] = Observation(
+                "0x" + subject_id.hex(), iri, value, unit, time_of(time_ms), TIME_SOURCES[time_source], "0x" + source.hex())
         return found
 
     def observations(

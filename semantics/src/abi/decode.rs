@@ -2,7 +2,7 @@
 use super::signature::{Parameter, Signature, Type};
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     limits::DEPTH_MAX,
     meter::{Work, prices},
     number::Decimal,
@@ -18,7 +18,11 @@ const WORD: usize = 32;
 ///
 /// # Errors
 /// Returns an error if the selector does not match, the encoding is invalid, or a limit is exceeded.
-pub fn decode_call(signature: &Signature, payload: &[u8], meter: &mut dyn crate::Meter) -> Result<Value, Error> {
+pub fn decode_call(
+    signature: &Signature,
+    payload: &[u8],
+    meter: &mut dyn crate::Meter,
+) -> Result<DocumentValue, Error> {
     call(signature, payload, &mut Work::new(meter))
 }
 
@@ -26,7 +30,11 @@ pub fn decode_call(signature: &Signature, payload: &[u8], meter: &mut dyn crate:
 ///
 /// # Errors
 /// Returns an error if the topics do not match the event, the encoding is invalid, or a limit is exceeded.
-pub fn decode_event(signature: &Signature, payload: &[u8], meter: &mut dyn crate::Meter) -> Result<Value, Error> {
+pub fn decode_event(
+    signature: &Signature,
+    payload: &[u8],
+    meter: &mut dyn crate::Meter,
+) -> Result<DocumentValue, Error> {
     event(signature, payload, &mut Work::new(meter))
 }
 
@@ -48,7 +56,7 @@ pub fn event_payload(topics: &[B256], data: &[u8]) -> Vec<u8> {
     payload
 }
 
-pub(crate) fn call(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<Value, Error> {
+pub(crate) fn call(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<DocumentValue, Error> {
     let selector = payload.get(..4).ok_or(Error::payload(0, "calldata is shorter than the 4-byte selector"))?;
     if selector != signature.hash().get(..4).unwrap_or_default() {
         return Err(Error::payload(0, "function selector does not match the signature"));
@@ -57,7 +65,7 @@ pub(crate) fn call(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -
     decoder.tuple(&signature.parameters, 4, 0, work)
 }
 
-pub(crate) fn event(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<Value, Error> {
+pub(crate) fn event(signature: &Signature, payload: &[u8], work: &mut Work<'_>) -> Result<DocumentValue, Error> {
     let whole = AbiDecoder { payload, base: 0 };
     let topics_at = whole.pointer(0, 0)?;
     let data_at = whole.pointer(WORD, 0)?;
@@ -76,19 +84,19 @@ pub(crate) fn event(signature: &Signature, payload: &[u8], work: &mut Work<'_>) 
     let data =
         AbiDecoder { payload: payload.get(..end).ok_or(Error::payload(data_at, "unexpected end of payload"))?, base };
     let plain: Vec<_> = signature.parameters.iter().filter(|parameter| !parameter.indexed).cloned().collect();
-    let Value::Object(mut values) = data.tuple(&plain, base, 0, work)? else { return Err(Error::NoValue) };
+    let DocumentValue::Object(mut values) = data.tuple(&plain, base, 0, work)? else { return Err(Error::NoValue) };
     for parameter in signature.parameters.iter().filter(|parameter| parameter.indexed) {
         work.step()?;
         let at = topics.next().ok_or(Error::payload(topics_at, "missing topic for an indexed parameter"))?;
         let value = if parameter.kind.is_value() {
             whole.value(&parameter.kind, at, 0, 0, work)?
         } else {
-            Value::Bytes(whole.word(at)?.to_vec())
+            DocumentValue::Bytes(whole.word(at)?.to_vec())
         };
         values.insert(parameter.name.clone(), value);
     }
     match topics.next() {
-        None => Ok(Value::Object(values)),
+        None => Ok(DocumentValue::Object(values)),
         Some(at) => Err(Error::payload(at, "more topics than indexed parameters")),
     }
 }
@@ -101,18 +109,31 @@ struct AbiDecoder<'a> {
 
 impl<'a> AbiDecoder<'a> {
     /// Decodes a tuple whose heads start at `frame`. Its offsets are relative to `frame`.
-    fn tuple(&self, parameters: &[Parameter], frame: usize, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
+    fn tuple(
+        &self,
+        parameters: &[Parameter],
+        frame: usize,
+        depth: usize,
+        work: &mut Work<'_>,
+    ) -> Result<DocumentValue, Error> {
         let mut values = BTreeMap::new();
         let mut at = frame;
         for parameter in parameters {
             values.insert(parameter.name.clone(), self.value(&parameter.kind, at, frame, depth, work)?);
             at = at.saturating_add(parameter.kind.head_words().saturating_mul(WORD));
         }
-        Ok(Value::Object(values))
+        Ok(DocumentValue::Object(values))
     }
 
     /// Decodes the value whose head is at `at`.
-    fn value(&self, kind: &Type, at: usize, frame: usize, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
+    fn value(
+        &self,
+        kind: &Type,
+        at: usize,
+        frame: usize,
+        depth: usize,
+        work: &mut Work<'_>,
+    ) -> Result<DocumentValue, Error> {
         work.step()?;
         if depth > DEPTH_MAX {
             return Err(Error::limit("nested values", DEPTH_MAX));
@@ -126,11 +147,11 @@ impl<'a> AbiDecoder<'a> {
                 work.spend(prices::SCAN_BYTE, length)?;
                 let bytes = self.payload.get(start..start.saturating_add(length)).unwrap_or_default();
                 if *kind == Type::Bytes {
-                    return Ok(Value::Bytes(bytes.to_vec()));
+                    return Ok(DocumentValue::Bytes(bytes.to_vec()));
                 }
                 let text =
                     std::str::from_utf8(bytes).map_err(|_| Error::payload(start, "string is not valid UTF-8"))?;
-                Ok(Value::Text(text.to_owned()))
+                Ok(DocumentValue::Text(text.to_owned()))
             }
             Type::Array(inner, count) => {
                 let (count, start) = match count {
@@ -144,14 +165,14 @@ impl<'a> AbiDecoder<'a> {
                     let at = start.saturating_add(position.saturating_mul(stride));
                     self.value(inner, at, start, depth, work)
                 });
-                Ok(Value::Array(elements.collect::<Result<_, _>>()?))
+                Ok(DocumentValue::Array(elements.collect::<Result<_, _>>()?))
             }
             Type::Tuple(members) => self.tuple(members, target, depth, work),
             _ => self.elementary(kind, at),
         }
     }
 
-    fn elementary(&self, kind: &Type, at: usize) -> Result<Value, Error> {
+    fn elementary(&self, kind: &Type, at: usize) -> Result<DocumentValue, Error> {
         let word = self.word(at)?;
         let bad_padding = Error::payload(at, "invalid padding");
         let left = |bytes: usize| word.split_at_checked(WORD.saturating_sub(bytes)).unwrap_or((word, &[]));
@@ -162,7 +183,7 @@ impl<'a> AbiDecoder<'a> {
                 if !zero(padding) {
                     return Err(bad_padding);
                 }
-                Value::Number(Decimal::new(BigInt::from_bytes_be(Sign::Plus, number), 0)?)
+                DocumentValue::Number(Decimal::new(BigInt::from_bytes_be(Sign::Plus, number), 0)?)
             }
             Type::Int(bits) => {
                 let (padding, number) = left(bits / 8);
@@ -170,11 +191,11 @@ impl<'a> AbiDecoder<'a> {
                 if padding.iter().any(|byte| *byte != if sign { 0xff } else { 0 }) {
                     return Err(bad_padding);
                 }
-                Value::Number(Decimal::new(BigInt::from_signed_bytes_be(number), 0)?)
+                DocumentValue::Number(Decimal::new(BigInt::from_signed_bytes_be(number), 0)?)
             }
             Type::Bool => match left(1) {
-                (padding, [0]) if zero(padding) => Value::Bool(false),
-                (padding, [1]) if zero(padding) => Value::Bool(true),
+                (padding, [0]) if zero(padding) => DocumentValue::Bool(false),
+                (padding, [1]) if zero(padding) => DocumentValue::Bool(true),
                 _ => return Err(bad_padding),
             },
             Type::Address => {
@@ -182,14 +203,14 @@ impl<'a> AbiDecoder<'a> {
                 if !zero(padding) {
                     return Err(bad_padding);
                 }
-                Value::Bytes(address.to_vec())
+                DocumentValue::Bytes(address.to_vec())
             }
             Type::FixedBytes(count) => {
                 let (bytes, padding) = word.split_at_checked(*count).unwrap_or((word, &[]));
                 if !zero(padding) {
                     return Err(bad_padding);
                 }
-                Value::Bytes(bytes.to_vec())
+                DocumentValue::Bytes(bytes.to_vec())
             }
             _ => return Err(bad_padding),
         })
@@ -280,12 +301,13 @@ mod tests {
         let by = B256::from_slice(&words(&"f".repeat(64)));
         let data = words("7 abcd000000000000000000000000000000000000000000000000000000000000");
         let payload = event_payload(&[signature.hash(), B256::repeat_byte(1), by], &data);
-        let Value::Object(values) = decode_event(&signature, &payload, &mut WorkCounter::default()).unwrap() else {
+        let DocumentValue::Object(values) = decode_event(&signature, &payload, &mut WorkCounter::default()).unwrap()
+        else {
             panic!()
         };
-        assert_eq!(values["by"], Value::Number(Decimal::from(-1)));
-        assert_eq!(values["name"], Value::Bytes(vec![1; 32]));
-        assert_eq!(values["at"].get("y"), Some(&Value::Bytes(vec![0xab, 0xcd])));
+        assert_eq!(values["by"], DocumentValue::Number(Decimal::from(-1)));
+        assert_eq!(values["name"], DocumentValue::Bytes(vec![1; 32]));
+        assert_eq!(values["at"].get("y"), Some(&DocumentValue::Bytes(vec![0xab, 0xcd])));
         for topics in [&[][..], &[signature.hash()], &[B256::ZERO, by, by], &[signature.hash(), by, by, by]] {
             let payload = event_payload(topics, &data);
             assert!(decode_event(&signature, &payload, &mut WorkCounter::default()).is_err());

@@ -3,7 +3,7 @@ use super::{
     decode::fits,
     signature::{Parameter, Signature, Type},
 };
-use crate::{error::Error, json::Value};
+use crate::{error::Error, json::DocumentValue};
 use num_bigint::{BigInt, Sign};
 
 const WORD: usize = 32;
@@ -13,13 +13,13 @@ const WORD: usize = 32;
 /// # Errors
 /// Returns [`Error::NoValue`] if an argument is missing or has the wrong type, and [`Error::Inexact`] if a number is
 /// not an integer or does not fit its type.
-pub(crate) fn encode_call(signature: &Signature, values: &Value) -> Result<Vec<u8>, Error> {
+pub(crate) fn encode_call(signature: &Signature, values: &DocumentValue) -> Result<Vec<u8>, Error> {
     let mut out = signature.hash().get(..4).unwrap_or_default().to_vec();
     out.extend(tuple(&signature.parameters, values)?);
     Ok(out)
 }
 
-fn tuple(parameters: &[Parameter], values: &Value) -> Result<Vec<u8>, Error> {
+fn tuple(parameters: &[Parameter], values: &DocumentValue) -> Result<Vec<u8>, Error> {
     let members = parameters.iter().map(|parameter| {
         let value = values.get(&parameter.name).ok_or(Error::NoValue)?;
         Ok((&parameter.kind, value))
@@ -28,7 +28,7 @@ fn tuple(parameters: &[Parameter], values: &Value) -> Result<Vec<u8>, Error> {
 }
 
 /// Encodes a sequence as heads followed by tails.
-fn sequence(members: &[(&Type, &Value)]) -> Result<Vec<u8>, Error> {
+fn sequence(members: &[(&Type, &DocumentValue)]) -> Result<Vec<u8>, Error> {
     let words = members.iter().fold(0usize, |words, (kind, _)| words.saturating_add(kind.head_words()));
     let head_bytes = words.saturating_mul(WORD);
     let (mut head, mut tail) = (Vec::new(), Vec::new());
@@ -45,24 +45,26 @@ fn sequence(members: &[(&Type, &Value)]) -> Result<Vec<u8>, Error> {
     Ok(head)
 }
 
-fn encode(kind: &Type, value: &Value) -> Result<Vec<u8>, Error> {
+fn encode(kind: &Type, value: &DocumentValue) -> Result<Vec<u8>, Error> {
     match (kind, value) {
-        (Type::Uint(bits), Value::Number(number)) => integer(number.to_integer(), *bits, false),
-        (Type::Int(bits), Value::Number(number)) => integer(number.to_integer(), *bits, true),
-        (Type::Bool, Value::Bool(value)) => Ok(word(&BigInt::from(u8::from(*value)))),
-        (Type::Address, Value::Bytes(bytes)) if bytes.len() == 20 => {
+        (Type::Uint(bits), DocumentValue::Number(number)) => integer(number.to_integer(), *bits, false),
+        (Type::Int(bits), DocumentValue::Number(number)) => integer(number.to_integer(), *bits, true),
+        (Type::Bool, DocumentValue::Bool(value)) => Ok(word(&BigInt::from(u8::from(*value)))),
+        (Type::Address, DocumentValue::Bytes(bytes)) if bytes.len() == 20 => {
             Ok(word(&BigInt::from_bytes_be(Sign::Plus, bytes)))
         }
-        (Type::FixedBytes(count), Value::Bytes(bytes)) if bytes.len() == *count => Ok(padded(bytes)),
-        (Type::Bytes, Value::Bytes(bytes)) => Ok(prefixed(bytes)),
-        (Type::Text, Value::Text(text)) => Ok(prefixed(text.as_bytes())),
-        (Type::Array(inner, count), Value::Array(elements)) if count.is_none_or(|count| count == elements.len()) => {
+        (Type::FixedBytes(count), DocumentValue::Bytes(bytes)) if bytes.len() == *count => Ok(padded(bytes)),
+        (Type::Bytes, DocumentValue::Bytes(bytes)) => Ok(prefixed(bytes)),
+        (Type::Text, DocumentValue::Text(text)) => Ok(prefixed(text.as_bytes())),
+        (Type::Array(inner, count), DocumentValue::Array(elements))
+            if count.is_none_or(|count| count == elements.len()) =>
+        {
             let members: Vec<_> = elements.iter().map(|element| (&**inner, element)).collect();
             let mut out = if count.is_none() { word(&BigInt::from(elements.len())) } else { Vec::new() };
             out.extend(sequence(&members)?);
             Ok(out)
         }
-        (Type::Tuple(members), Value::Object(_)) => tuple(members, value),
+        (Type::Tuple(members), DocumentValue::Object(_)) => tuple(members, value),
         _ => Err(Error::NoValue),
     }
 }
@@ -103,18 +105,23 @@ mod tests {
     #[test]
     fn calls_round_trip() {
         let signature = Signature::parse("f(int8 a, bytes b, (address to, string[2] names)[] c, uint256 d)").unwrap();
-        let object = |members: Vec<(&str, Value)>| {
-            Value::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>())
+        let object = |members: Vec<(&str, DocumentValue)>| {
+            DocumentValue::Object(
+                members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>(),
+            )
         };
-        let names = Value::Array(vec![
-            Value::Text("one".into()),
-            Value::Text("a text that is longer than a word of it".into()),
+        let names = DocumentValue::Array(vec![
+            DocumentValue::Text("one".into()),
+            DocumentValue::Text("a text that is longer than a word of it".into()),
         ]);
         let value = object(vec![
-            ("a", Value::Number(Decimal::from(-128))),
-            ("b", Value::Bytes(vec![1; 33])),
-            ("c", Value::Array(vec![object(vec![("to", Value::Bytes(vec![9; 20])), ("names", names)])])),
-            ("d", Value::Number(Decimal::new(BigInt::from(2).pow(256) - 1u32, 0).unwrap())),
+            ("a", DocumentValue::Number(Decimal::from(-128))),
+            ("b", DocumentValue::Bytes(vec![1; 33])),
+            (
+                "c",
+                DocumentValue::Array(vec![object(vec![("to", DocumentValue::Bytes(vec![9; 20])), ("names", names)])]),
+            ),
+            ("d", DocumentValue::Number(Decimal::new(BigInt::from(2).pow(256) - 1u32, 0).unwrap())),
         ]);
         let payload = encode_call(&signature, &value).unwrap();
         assert_eq!(decode_call(&signature, &payload, &mut WorkCounter::default()).unwrap(), value);
@@ -124,7 +131,8 @@ mod tests {
     fn rejects_out_of_range_integers() {
         let encode = |kind: &str, number: i64| {
             let signature = Signature::parse(&format!("f({kind} a)")).unwrap();
-            let value = Value::Object(BTreeMap::from([("a".to_owned(), Value::Number(Decimal::from(number)))]));
+            let value =
+                DocumentValue::Object(BTreeMap::from([("a".to_owned(), DocumentValue::Number(Decimal::from(number)))]));
             encode_call(&signature, &value).is_ok()
         };
         assert!(encode("uint8", 255) && !encode("uint8", 256) && !encode("uint8", -1));

@@ -3,7 +3,7 @@ use super::{BitOrder, Endian, Field, FieldKind, FieldSize, Layout, LayoutItem, O
 use crate::{
     error::Error,
     expression::{Expression, evaluate::signed},
-    json::Value,
+    json::DocumentValue,
     limits::{ABSENT_VALUES_MAX, DEPTH_MAX, FIELD_BITS_MAX, PAYLOAD_BYTES_MAX},
     mapping::Members,
     number::{Rational, Rounding},
@@ -72,7 +72,7 @@ fn reads_after_repetition(items: &[LayoutItem], repeated: &mut bool) -> bool {
 }
 
 /// Compiles an inline field, which appears in a rule instead of the layout. The layout provides the defaults.
-pub(crate) fn compile_field(value: &Value, at: &str, layout: &Layout) -> Result<Field, Error> {
+pub(crate) fn compile_field(value: &DocumentValue, at: &str, layout: &Layout) -> Result<Field, Error> {
     let members = Members::new(value, at, &FIELD)?;
     if !members.has("offset") {
         return Err(members.invalid("offset", "is required for a field outside the layout"));
@@ -98,7 +98,12 @@ fn items(members: Members<'_>, name: &str, defaults: FieldDefaults, depth: usize
     compile_items(list, &members.at(name), defaults, depth)
 }
 
-fn compile_items(list: &[Value], at: &str, defaults: FieldDefaults, depth: usize) -> Result<Vec<LayoutItem>, Error> {
+fn compile_items(
+    list: &[DocumentValue],
+    at: &str,
+    defaults: FieldDefaults,
+    depth: usize,
+) -> Result<Vec<LayoutItem>, Error> {
     if depth > DEPTH_MAX {
         return Err(Error::mapping(at, format!("layouts may be nested at most {DEPTH_MAX} levels deep")));
     }
@@ -108,7 +113,7 @@ fn compile_items(list: &[Value], at: &str, defaults: FieldDefaults, depth: usize
     each.collect()
 }
 
-fn item(value: &Value, at: &str, defaults: FieldDefaults, depth: usize) -> Result<LayoutItem, Error> {
+fn item(value: &DocumentValue, at: &str, defaults: FieldDefaults, depth: usize) -> Result<LayoutItem, Error> {
     if value.get("compute").is_some() {
         let members = Members::new(value, at, &["name", "compute", "description"])?;
         let name = name(members)?.ok_or_else(|| members.invalid("name", "is required for a computed field"))?;
@@ -127,7 +132,7 @@ fn item(value: &Value, at: &str, defaults: FieldDefaults, depth: usize) -> Resul
     }
     if value.get("repeat").is_some() {
         let members = Members::new(value, at, &["repeat", "layout", "shared", "description"])?;
-        let rest = matches!(members.get("repeat"), Some(Value::Text(text)) if text == "rest");
+        let rest = matches!(members.get("repeat"), Some(DocumentValue::Text(text)) if text == "rest");
         return Ok(LayoutItem::Repeat {
             count: if rest { None } else { Some(expression(members, "repeat")?) },
             items: items(members, "layout", defaults, depth)?,
@@ -146,7 +151,7 @@ fn item(value: &Value, at: &str, defaults: FieldDefaults, depth: usize) -> Resul
 
 fn switch(members: Members<'_>, defaults: FieldDefaults, depth: usize) -> Result<LayoutItem, Error> {
     let on = match members.get("switch") {
-        Some(Value::Array(list)) => {
+        Some(DocumentValue::Array(list)) => {
             let each = list.iter().enumerate().map(|(position, value)| {
                 parse_expression(value).map_err(|reason| members.invalid(&format!("switch/{position}"), reason))
             });
@@ -154,7 +159,7 @@ fn switch(members: Members<'_>, defaults: FieldDefaults, depth: usize) -> Result
         }
         _ => vec![expression(members, "switch")?],
     };
-    let cases = members.get("cases").and_then(Value::as_object);
+    let cases = members.get("cases").and_then(DocumentValue::as_object);
     let cases = cases.ok_or_else(|| members.invalid("cases", "must be an object"))?;
     let mut compiled = Vec::new();
     for (key, list) in cases {
@@ -169,9 +174,11 @@ fn switch(members: Members<'_>, defaults: FieldDefaults, depth: usize) -> Result
     }
     let otherwise = match members.get("otherwise") {
         None => Otherwise::Reject,
-        Some(Value::Text(text)) if text == "error" => Otherwise::Reject,
-        Some(Value::Text(text)) if text == "stop" => Otherwise::Stop,
-        Some(Value::Array(list)) => Otherwise::Items(compile_items(list, &members.at("otherwise"), defaults, depth)?),
+        Some(DocumentValue::Text(text)) if text == "error" => Otherwise::Reject,
+        Some(DocumentValue::Text(text)) if text == "stop" => Otherwise::Stop,
+        Some(DocumentValue::Array(list)) => {
+            Otherwise::Items(compile_items(list, &members.at("otherwise"), defaults, depth)?)
+        }
         Some(_) => return Err(members.invalid("otherwise", "must be \"error\", \"stop\" or an array of items")),
     };
     Ok(LayoutItem::Switch { on, cases: compiled, otherwise })
@@ -199,10 +206,10 @@ fn expression(members: Members<'_>, name: &str) -> Result<Expression, Error> {
 }
 
 /// Parses an expression from a JSON number or string.
-fn parse_expression(value: &Value) -> Result<Expression, String> {
+fn parse_expression(value: &DocumentValue) -> Result<Expression, String> {
     match value {
-        Value::Number(number) => Expression::parse(&number.to_string()),
-        Value::Text(text) => Expression::parse(text),
+        DocumentValue::Number(number) => Expression::parse(&number.to_string()),
+        DocumentValue::Text(text) => Expression::parse(text),
         _ => Err("must be a number or an expression".to_owned()),
     }
 }
@@ -212,8 +219,8 @@ fn field(members: Members<'_>, defaults: FieldDefaults) -> Result<Field, Error> 
     let kind = kind(members)?;
     let byte_string = matches!(kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes);
     let size = match (members.get("bits"), members.get("bytes")) {
-        (None, Some(Value::Text(text))) if text == "rest" => FieldSize::Rest,
-        (None, Some(Value::Number(_))) => {
+        (None, Some(DocumentValue::Text(text))) if text == "rest" => FieldSize::Rest,
+        (None, Some(DocumentValue::Number(_))) => {
             FieldSize::Bits(members.count("bytes", PAYLOAD_BYTES_MAX)?.unwrap_or(0).saturating_mul(8))
         }
         (None, Some(_)) => FieldSize::Bytes(expression(members, "bytes")?),
@@ -291,8 +298,8 @@ fn name(members: Members<'_>) -> Result<Option<String>, Error> {
 fn mask(members: Members<'_>) -> Result<Option<BigInt>, Error> {
     let mask = match members.get("mask") {
         None => return Ok(None),
-        Some(Value::Number(number)) => number.to_integer(),
-        Some(Value::Text(text)) => integer(text),
+        Some(DocumentValue::Number(number)) => number.to_integer(),
+        Some(DocumentValue::Text(text)) => integer(text),
         Some(_) => None,
     };
     let mask = mask.filter(|mask| mask.sign() == Sign::Plus && mask.bits() <= FIELD_BITS_MAX);
@@ -307,7 +314,9 @@ pub(crate) fn absent(members: Members<'_>) -> Result<Vec<RawValue>, Error> {
     }
     let each = list.iter().enumerate().map(|(position, value)| {
         let raw_value = match value {
-            Value::Text(text) if text.starts_with("0x") => integer(text).map(|number| RawValue::Number(number.into())),
+            DocumentValue::Text(text) if text.starts_with("0x") => {
+                integer(text).map(|number| RawValue::Number(number.into()))
+            }
             other => RawValue::from_value(other).ok().flatten(),
         };
         raw_value.ok_or_else(|| members.invalid(&format!("absent/{position}"), "must be a number, string or boolean"))

@@ -86,7 +86,7 @@ pub(crate) fn zone_minutes(zone: &str) -> Option<i64> {
 }
 
 /// Formats Unix milliseconds as an RFC 3339 timestamp in UTC.
-pub(crate) fn write_rfc3339(time_ms: u64) -> String {
+pub fn write_rfc3339(time_ms: u64) -> String {
     let (seconds, millis) = (time_ms / 1_000, time_ms % 1_000);
     let (days, rest) = (seconds / 86_400, seconds % 86_400);
     let (year, month, day) = civil_from_days(days);

@@ -1,7 +1,7 @@
 //! A single-pass CBOR decoder.
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     number::{Decimal, divided_by_power_of_two, float16, float32, float64},
 };
 use alloy_primitives::hex;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the item is not well-formed or violates a rule of [this module](super), and
 /// [`Error::LimitExceeded`] if it is nested too deeply or a number is too large.
-pub fn parse(bytes: &[u8], depth_max: usize) -> Result<Value, Error> {
+pub fn parse(bytes: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     let mut reader = CborReader { bytes, at: 0, depth_max, is_in_number: false };
     let value = reader.item(0)?;
     if reader.at < bytes.len() {
@@ -47,13 +47,13 @@ struct CborHead {
 }
 
 impl<'a> CborReader<'a> {
-    fn item(&mut self, depth: usize) -> Result<Value, Error> {
+    fn item(&mut self, depth: usize) -> Result<DocumentValue, Error> {
         let head = self.head()?;
         match (head.major, head.argument) {
-            (0, Some(value)) => Ok(Value::Number(Decimal::from(value))),
-            (1, Some(value)) => Ok(Value::Number(Decimal::new(-BigInt::from(value) - 1u32, 0)?)),
-            (2, length) => self.read_bytes(length).map(Value::Bytes),
-            (3, length) => self.read_text(&head, length).map(Value::Text),
+            (0, Some(value)) => Ok(DocumentValue::Number(Decimal::from(value))),
+            (1, Some(value)) => Ok(DocumentValue::Number(Decimal::new(-BigInt::from(value) - 1u32, 0)?)),
+            (2, length) => self.read_bytes(length).map(DocumentValue::Bytes),
+            (3, length) => self.read_text(&head, length).map(DocumentValue::Text),
             (4, length) => self.array(length, self.nested_depth(depth)?),
             (5, length) => self.map(length, self.nested_depth(depth)?),
             (6, Some(tag @ 2..=5)) if !self.is_in_number => self.tagged_number(tag, head.at, depth),
@@ -81,17 +81,17 @@ impl<'a> CborReader<'a> {
         Ok(CborHead { at, major, info, argument })
     }
 
-    fn array(&mut self, length: Option<u64>, depth: usize) -> Result<Value, Error> {
+    fn array(&mut self, length: Option<u64>, depth: usize) -> Result<DocumentValue, Error> {
         self.check_length(length, 1)?;
         let mut elements = Vec::new();
         let mut remaining = length;
         while self.has_next(&mut remaining)? {
             elements.push(self.item(depth)?);
         }
-        Ok(Value::Array(elements))
+        Ok(DocumentValue::Array(elements))
     }
 
-    fn map(&mut self, length: Option<u64>, depth: usize) -> Result<Value, Error> {
+    fn map(&mut self, length: Option<u64>, depth: usize) -> Result<DocumentValue, Error> {
         self.check_length(length, 2)?;
         let mut members = BTreeMap::new();
         let mut remaining = length;
@@ -102,12 +102,12 @@ impl<'a> CborReader<'a> {
                 continue;
             }
             let name = match self.item(depth)? {
-                Value::Text(name) => name,
+                DocumentValue::Text(name) => name,
                 // Only integers are allowed, because other numbers have several encodings.
-                Value::Number(number) if matches!(self.bytes.get(key_at), Some(0..=0x3f)) => {
+                DocumentValue::Number(number) if matches!(self.bytes.get(key_at), Some(0..=0x3f)) => {
                     number.number().to_string()
                 }
-                Value::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
+                DocumentValue::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
                 _ => return Err(Error::payload(key_at, "map key must be a string, byte string, integer or path")),
             };
             let value = self.item(depth)?;
@@ -115,11 +115,15 @@ impl<'a> CborReader<'a> {
                 return Err(Error::payload(key_at, "duplicate map key"));
             }
         }
-        Ok(Value::Object(members))
+        Ok(DocumentValue::Object(members))
     }
 
     /// Reads a map entry whose key is an array, which abbreviates nested maps (LwM2M Core 1.2, section 7.5.4).
-    fn member_at_path(&mut self, mut members: &mut BTreeMap<String, Value>, mut depth: usize) -> Result<(), Error> {
+    fn member_at_path(
+        &mut self,
+        mut members: &mut BTreeMap<String, DocumentValue>,
+        mut depth: usize,
+    ) -> Result<(), Error> {
         let key = self.head()?;
         let invalid = || Error::payload(key.at, "path key must have one to four unsigned integers");
         let duplicate = || Error::payload(key.at, "duplicate map key");
@@ -128,8 +132,9 @@ impl<'a> CborReader<'a> {
             |head: CborHead| head.argument.filter(|_| head.major == 0).map(|id| id.to_string()).ok_or_else(invalid);
         for _ in 1..count {
             depth = self.nested_depth(depth)?;
-            members = match members.entry(name(self.head()?)?).or_insert_with(|| Value::Object(BTreeMap::new())) {
-                Value::Object(inner) => inner,
+            members = match members.entry(name(self.head()?)?).or_insert_with(|| DocumentValue::Object(BTreeMap::new()))
+            {
+                DocumentValue::Object(inner) => inner,
                 _ => return Err(duplicate()),
             };
         }
@@ -195,26 +200,26 @@ impl<'a> CborReader<'a> {
         Ok(chunks)
     }
 
-    fn tagged_number(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
+    fn tagged_number(&mut self, tag: u64, at: usize, depth: usize) -> Result<DocumentValue, Error> {
         self.is_in_number = true;
         let number = self.tagged(tag, at, self.nested_depth(depth)?);
         self.is_in_number = false;
         number
     }
 
-    fn tagged(&mut self, tag: u64, at: usize, depth: usize) -> Result<Value, Error> {
+    fn tagged(&mut self, tag: u64, at: usize, depth: usize) -> Result<DocumentValue, Error> {
         let content = self.item(depth)?;
         let invalid = Error::payload(at, "tag content has the wrong type");
         match (tag, content) {
-            (2 | 3, Value::Bytes(bytes)) => {
+            (2 | 3, DocumentValue::Bytes(bytes)) => {
                 let magnitude = BigInt::from_bytes_be(num_bigint::Sign::Plus, &bytes);
-                Ok(Value::Number(Decimal::new(if tag == 2 { magnitude } else { -magnitude - 1u32 }, 0)?))
+                Ok(DocumentValue::Number(Decimal::new(if tag == 2 { magnitude } else { -magnitude - 1u32 }, 0)?))
             }
-            (4 | 5, Value::Array(parts)) => match parts.as_slice() {
-                [Value::Number(exponent), Value::Number(mantissa)] => {
+            (4 | 5, DocumentValue::Array(parts)) => match parts.as_slice() {
+                [DocumentValue::Number(exponent), DocumentValue::Number(mantissa)] => {
                     let exponent = exponent.to_i32();
                     let mantissa = mantissa.to_integer().ok_or(invalid.clone())?;
-                    fraction(tag, exponent.ok_or(invalid)?, mantissa).map(Value::Number)
+                    fraction(tag, exponent.ok_or(invalid)?, mantissa).map(DocumentValue::Number)
                 }
                 _ => Err(invalid),
             },
@@ -260,13 +265,13 @@ fn fraction(tag: u64, exponent: i32, mantissa: BigInt) -> Result<Decimal, Error>
     Decimal::new(mantissa << exponent.unsigned_abs(), 0)
 }
 
-fn simple(head: &CborHead, argument: u64) -> Result<Value, Error> {
-    let number = |number: Option<Decimal>| number.map_or(Value::Null, Value::Number);
+fn simple(head: &CborHead, argument: u64) -> Result<DocumentValue, Error> {
+    let number = |number: Option<Decimal>| number.map_or(DocumentValue::Null, DocumentValue::Number);
     match (head.info, argument) {
         (24, 0..=31) => Err(Error::payload(head.at, "simple value is not minimally encoded")),
-        (_, 20) if head.info == 20 => Ok(Value::Bool(false)),
-        (_, 21) if head.info == 21 => Ok(Value::Bool(true)),
-        (22 | 23, _) => Ok(Value::Null),
+        (_, 20) if head.info == 20 => Ok(DocumentValue::Bool(false)),
+        (_, 21) if head.info == 21 => Ok(DocumentValue::Bool(true)),
+        (22 | 23, _) => Ok(DocumentValue::Null),
         (25, bits) => Ok(number(float16(u16::try_from(bits).unwrap_or_default())?)),
         (26, bits) => Ok(number(float32(u32::try_from(bits).unwrap_or_default())?)),
         (27, bits) => Ok(number(float64(bits)?)),

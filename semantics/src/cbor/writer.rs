@@ -1,6 +1,6 @@
 //! A deterministic CBOR encoder (RFC 8949, section 4.2.1) with a fixed encoding for non-integer numbers.
 use crate::{
-    json::Value,
+    json::DocumentValue,
     number::{Decimal, to_float64},
 };
 use num_bigint::{BigInt, Sign};
@@ -9,30 +9,30 @@ use num_bigint::{BigInt, Sign};
 ///
 /// Names that are decimal integers become integer keys, mirroring [`parse`](super::parse). A number is encoded as an
 /// integer if possible, otherwise as binary64 if that is exact, and otherwise as a decimal fraction (tag 4).
-pub fn write(value: &Value) -> Vec<u8> {
+pub fn write(value: &DocumentValue) -> Vec<u8> {
     let mut out = Vec::new();
     append(value, &mut out);
     out
 }
 
-fn append(value: &Value, out: &mut Vec<u8>) {
+fn append(value: &DocumentValue, out: &mut Vec<u8>) {
     match value {
-        Value::Null => out.push(0xf6),
-        Value::Bool(value) => out.push(if *value { 0xf5 } else { 0xf4 }),
-        Value::Number(number) => append_number(number, out),
-        Value::Text(text) => {
+        DocumentValue::Null => out.push(0xf6),
+        DocumentValue::Bool(value) => out.push(if *value { 0xf5 } else { 0xf4 }),
+        DocumentValue::Number(number) => append_number(number, out),
+        DocumentValue::Text(text) => {
             write_length(3, text.len(), out);
             out.extend_from_slice(text.as_bytes());
         }
-        Value::Bytes(bytes) => {
+        DocumentValue::Bytes(bytes) => {
             write_length(2, bytes.len(), out);
             out.extend_from_slice(bytes);
         }
-        Value::Array(elements) => {
+        DocumentValue::Array(elements) => {
             write_length(4, elements.len(), out);
             elements.iter().for_each(|element| append(element, out));
         }
-        Value::Object(members) => {
+        DocumentValue::Object(members) => {
             let mut sorted: Vec<_> = members.iter().map(|(name, value)| (key(name), value)).collect();
             sorted.sort_by(|(left, _), (right, _)| left.cmp(right));
             write_length(5, sorted.len(), out);
@@ -48,7 +48,7 @@ fn key(name: &str) -> Vec<u8> {
     let mut out = Vec::new();
     match name.parse::<i64>() {
         Ok(number) if number.to_string() == name => append_integer(&BigInt::from(number), &mut out),
-        _ => append(&Value::Text(name.to_owned()), &mut out),
+        _ => append(&DocumentValue::Text(name.to_owned()), &mut out),
     }
     out
 }
@@ -73,7 +73,7 @@ fn append_integer(number: &BigInt, out: &mut Vec<u8>) {
         Ok(argument) => write_head(u8::from(negative), argument, out),
         Err(_) => {
             out.push(if negative { 0xc3 } else { 0xc2 });
-            append(&Value::Bytes(magnitude.to_bytes_be().1), out);
+            append(&DocumentValue::Bytes(magnitude.to_bytes_be().1), out);
         }
     }
 }

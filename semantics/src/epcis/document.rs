@@ -2,7 +2,7 @@
 use super::{event::Event, xml::events};
 use crate::{
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::DEPTH_MAX,
     xml,
 };
@@ -22,7 +22,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Event>, Error> {
     }
     // Some of the standard's own examples contain duplicate keys.
     let document = json::parse_allow_duplicates(bytes, DEPTH_MAX)?;
-    let kind = document.get("type").or_else(|| document.get("isA")).and_then(Value::as_text);
+    let kind = document.get("type").or_else(|| document.get("isA")).and_then(DocumentValue::as_text);
     let body = match kind {
         Some("EPCISDocument") => document.get("epcisBody"),
         Some("EPCISQueryDocument") => {
@@ -32,13 +32,13 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Event>, Error> {
         Some(_) => return Event::read(&document, 0).map(|event| vec![event]),
         None => return Err(Error::payload(0, "EPCIS document or event has no type")),
     };
-    if document.get("schemaVersion").and_then(Value::as_text).is_none_or(|version| !version.starts_with("2.")) {
+    if document.get("schemaVersion").and_then(DocumentValue::as_text).is_none_or(|version| !version.starts_with("2.")) {
         return Err(Error::payload(0, "unsupported schemaVersion; expected 2.x"));
     }
     let body = body.ok_or(Error::payload(0, "missing epcisBody"))?;
     if let Some(event) = body.get("event") {
         return Event::read(event, 0).map(|event| vec![event]);
     }
-    let list = body.get("eventList").and_then(Value::as_array).ok_or(Error::payload(0, "missing eventList"))?;
+    let list = body.get("eventList").and_then(DocumentValue::as_array).ok_or(Error::payload(0, "missing eventList"))?;
     list.iter().enumerate().map(|(position, event)| Event::read(event, position)).collect()
 }

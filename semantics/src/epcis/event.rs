@@ -3,14 +3,14 @@ use super::{
     sensor,
     vocabulary::{self, BIZ_STEP, CbvVocabulary, DISPOSITION, ERROR_REASON, SOURCE_OR_DESTINATION, TRANSACTION},
 };
-use crate::{calendar, cefact, error::Error, identifier, json::Value, number::Decimal};
+use crate::{calendar, cefact, error::Error, identifier, json::DocumentValue, number::Decimal};
 use alloy_primitives::B256;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An event in the normalized shape that [this module](super) describes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    value: Value,
+    value: DocumentValue,
     what: Vec<String>,
     time_ms: u64,
 }
@@ -39,11 +39,11 @@ const QUANTITIES: [(&str, &str); 4] = [
     ("outputQuantityList", "output"),
 ];
 
-type EventMembers = BTreeMap<String, Value>;
+type EventMembers = BTreeMap<String, DocumentValue>;
 
 impl Event {
     /// Returns the normalized event as a value tree.
-    pub fn value(&self) -> &Value {
+    pub fn value(&self) -> &DocumentValue {
         &self.value
     }
 
@@ -64,12 +64,12 @@ impl Event {
         subjects.filter(|subject| seen.insert(*subject)).collect()
     }
 
-    pub(super) fn read(event: &Value, position: usize) -> Result<Self, Error> {
+    pub(super) fn read(event: &DocumentValue, position: usize) -> Result<Self, Error> {
         read(event).map_err(|reason| Error::payload(position, reason))
     }
 }
 
-fn read(event: &Value) -> Result<Event, &'static str> {
+fn read(event: &DocumentValue) -> Result<Event, &'static str> {
     let kind = text(event, "type").or_else(|| text(event, "isA")).ok_or("missing event type")?;
     let known = KINDS.iter().find(|(name, _)| *name == kind);
     let mut out = EventMembers::new();
@@ -92,9 +92,9 @@ fn read(event: &Value) -> Result<Event, &'static str> {
     if let Some(error) = event.get("errorDeclaration") {
         let mut members = EventMembers::new();
         let time = text(error, "declarationTime").ok_or("missing declarationTime in errorDeclaration")?;
-        members.insert("time".to_owned(), Value::Number(Decimal::from(timestamp(time)?)));
+        members.insert("time".to_owned(), DocumentValue::Number(Decimal::from(timestamp(time)?)));
         put_term(&mut members, "reason", text(error, "reason"), ERROR_REASON);
-        out.insert("error".to_owned(), Value::Object(members));
+        out.insert("error".to_owned(), DocumentValue::Object(members));
     }
     let mut seen = BTreeSet::new();
     what.retain(|identifier| seen.insert(identifier.clone()));
@@ -102,11 +102,11 @@ fn read(event: &Value) -> Result<Event, &'static str> {
     if what.is_empty() {
         what.extend(event.get("readPoint").and_then(|point| text(point, "id")).map(str::to_owned));
     }
-    out.insert("what".to_owned(), Value::Array(what.iter().cloned().map(Value::Text).collect()));
-    Ok(Event { value: Value::Object(out), what, time_ms })
+    out.insert("what".to_owned(), DocumentValue::Array(what.iter().cloned().map(DocumentValue::Text).collect()));
+    Ok(Event { value: DocumentValue::Object(out), what, time_ms })
 }
 
-fn identifiers(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
+fn identifiers(event: &DocumentValue, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
     for (member, role) in IDENTIFIERS {
         let Some(value) = event.get(member) else { continue };
         if member == "parentID" {
@@ -124,7 +124,7 @@ fn identifiers(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) ->
     Ok(())
 }
 
-fn quantities(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
+fn quantities(event: &DocumentValue, out: &mut EventMembers, what: &mut Vec<String>) -> Result<(), &'static str> {
     let mut found = Vec::new();
     for (member, role) in QUANTITIES {
         let list = match event.get(member) {
@@ -145,10 +145,10 @@ fn quantities(event: &Value, out: &mut EventMembers, what: &mut Vec<String>) -> 
                 put_text(&mut members, "uom", Some(code));
                 put_text(&mut members, "unit", cefact::to_ucum(code));
             }
-            found.push(Value::Object(members));
+            found.push(DocumentValue::Object(members));
         }
     }
-    out.insert("quantities".to_owned(), Value::Array(found));
+    out.insert("quantities".to_owned(), DocumentValue::Array(found));
     Ok(())
 }
 
@@ -161,17 +161,17 @@ fn add(what: &mut Vec<String>, identifier: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-fn when(event: &Value, out: &mut EventMembers) -> Result<u64, &'static str> {
+fn when(event: &DocumentValue, out: &mut EventMembers) -> Result<u64, &'static str> {
     let time_ms = timestamp(text(event, "eventTime").ok_or("missing eventTime")?)?;
     let zone = text(event, "eventTimeZoneOffset").ok_or("missing eventTimeZoneOffset")?;
     let zone = calendar::zone_minutes(zone).ok_or("eventTimeZoneOffset must be +hh:mm or -hh:mm")?;
     let mut when = EventMembers::new();
-    when.insert("eventTime".to_owned(), Value::Number(Decimal::from(time_ms)));
-    when.insert("offsetMinutes".to_owned(), Value::Number(Decimal::from(zone)));
+    when.insert("eventTime".to_owned(), DocumentValue::Number(Decimal::from(time_ms)));
+    when.insert("offsetMinutes".to_owned(), DocumentValue::Number(Decimal::from(zone)));
     if let Some(record) = text(event, "recordTime") {
-        when.insert("recordTime".to_owned(), Value::Number(Decimal::from(timestamp(record)?)));
+        when.insert("recordTime".to_owned(), DocumentValue::Number(Decimal::from(timestamp(record)?)));
     }
-    out.insert("when".to_owned(), Value::Object(when));
+    out.insert("when".to_owned(), DocumentValue::Object(when));
     Ok(time_ms)
 }
 
@@ -180,26 +180,26 @@ pub(super) fn timestamp(text: &str) -> Result<u64, &'static str> {
     time.ok_or("time must be an RFC 3339 timestamp with an offset")
 }
 
-fn location(event: &Value) -> Result<Value, &'static str> {
+fn location(event: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut members = EventMembers::new();
     for name in ["readPoint", "bizLocation"] {
         if let Some(location) = event.get(name) {
             put_text(&mut members, name, Some(text(location, "id").ok_or("missing id in readPoint or bizLocation")?));
         }
     }
-    Ok(Value::Object(members))
+    Ok(DocumentValue::Object(members))
 }
 
-fn why(event: &Value) -> Result<Value, &'static str> {
+fn why(event: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut members = EventMembers::new();
     put_term(&mut members, "bizStep", text(event, "bizStep"), BIZ_STEP);
     put_term(&mut members, "disposition", text(event, "disposition"), DISPOSITION);
     if let Some(persistent) = event.get("persistentDisposition") {
         for name in ["set", "unset"] {
-            let list = persistent.get(name).and_then(Value::as_array).unwrap_or_default();
-            let terms = list.iter().filter_map(Value::as_text);
-            let terms = terms.map(|text| Value::Text(vocabulary::term(text, DISPOSITION)));
-            members.insert(name.to_owned(), Value::Array(terms.collect()));
+            let list = persistent.get(name).and_then(DocumentValue::as_array).unwrap_or_default();
+            let terms = list.iter().filter_map(DocumentValue::as_text);
+            let terms = terms.map(|text| DocumentValue::Text(vocabulary::term(text, DISPOSITION)));
+            members.insert(name.to_owned(), DocumentValue::Array(terms.collect()));
         }
     }
     for (list, name, member, family) in [
@@ -208,31 +208,31 @@ fn why(event: &Value) -> Result<Value, &'static str> {
         ("destinationList", "destinations", "destination", SOURCE_OR_DESTINATION),
     ] {
         let mut found = Vec::new();
-        for element in event.get(list).and_then(Value::as_array).unwrap_or_default() {
+        for element in event.get(list).and_then(DocumentValue::as_array).unwrap_or_default() {
             let mut pair = EventMembers::new();
             let id = text(element, member).ok_or("missing identifier in a transaction, source or destination")?;
             put_text(&mut pair, "id", Some(id));
             put_term(&mut pair, "type", text(element, "type"), family);
-            found.push(Value::Object(pair));
+            found.push(DocumentValue::Object(pair));
         }
-        members.insert(name.to_owned(), Value::Array(found));
+        members.insert(name.to_owned(), DocumentValue::Array(found));
     }
-    Ok(Value::Object(members))
+    Ok(DocumentValue::Object(members))
 }
 
-pub(super) fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
-    value.get(name).and_then(Value::as_text)
+pub(super) fn text<'a>(value: &'a DocumentValue, name: &str) -> Option<&'a str> {
+    value.get(name).and_then(DocumentValue::as_text)
 }
 
 pub(super) fn put_text(members: &mut EventMembers, name: &str, value: Option<&str>) {
     if let Some(value) = value {
-        members.insert(name.to_owned(), Value::Text(value.to_owned()));
+        members.insert(name.to_owned(), DocumentValue::Text(value.to_owned()));
     }
 }
 
 fn put_term(members: &mut EventMembers, name: &str, value: Option<&str>, family: CbvVocabulary) {
     if let Some(value) = value {
-        members.insert(name.to_owned(), Value::Text(vocabulary::term(value, family)));
+        members.insert(name.to_owned(), DocumentValue::Text(vocabulary::term(value, family)));
     }
 }
 
@@ -279,7 +279,8 @@ mod tests {
             ))
         };
         let first = |event: Result<Event, Error>| {
-            event.map(|event| event.value().get("sensors").and_then(Value::as_array).map(|list| write(&list[0])))
+            event
+                .map(|event| event.value().get("sensors").and_then(DocumentValue::as_array).map(|list| write(&list[0])))
         };
         let element = "2020-05-08T14:00:01Z";
         let expected = r#"{"deviceID":"d","time":1588946401000}"#.to_owned();

@@ -3,7 +3,7 @@ use super::{
     event::{put_text, text, timestamp},
     vocabulary,
 };
-use crate::{cefact, json::Value, limits::TEXT_BYTES_MAX, number::Decimal};
+use crate::{cefact, json::DocumentValue, limits::TEXT_BYTES_MAX, number::Decimal};
 use std::collections::BTreeMap;
 
 /// The string members that are copied unchanged.
@@ -22,16 +22,16 @@ const NUMBERS: [&str; 7] = ["value", "minValue", "maxValue", "meanValue", "sDev"
 
 /// Returns all sensor reports of an event. A report without its own time or device inherits them from its sensor
 /// element.
-pub(super) fn reports(event: &Value) -> Result<Value, &'static str> {
+pub(super) fn reports(event: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut found = Vec::new();
-    for element in event.get("sensorElementList").and_then(Value::as_array).unwrap_or_default() {
+    for element in event.get("sensorElementList").and_then(DocumentValue::as_array).unwrap_or_default() {
         let shared = SensorMetadata::parse(event, element.get("sensorMetadata"))?;
-        let reports = element.get("sensorReport").and_then(Value::as_array);
+        let reports = element.get("sensorReport").and_then(DocumentValue::as_array);
         for report in reports.ok_or("missing sensorReport in a sensor element")? {
             found.push(normalize_report(&shared, report)?);
         }
     }
-    Ok(Value::Array(found))
+    Ok(DocumentValue::Array(found))
 }
 
 /// The metadata that a sensor element provides for all its reports. It is parsed once, because there may be thousands
@@ -43,7 +43,7 @@ struct SensorMetadata<'e> {
 }
 
 impl<'e> SensorMetadata<'e> {
-    fn parse(event: &'e Value, metadata: Option<&'e Value>) -> Result<Self, &'static str> {
+    fn parse(event: &'e DocumentValue, metadata: Option<&'e DocumentValue>) -> Result<Self, &'static str> {
         let member = |name: &str| metadata.and_then(|metadata| text(metadata, name));
         let device = member("deviceID");
         if device.is_some_and(|device| device.len() > TEXT_BYTES_MAX) {
@@ -55,7 +55,7 @@ impl<'e> SensorMetadata<'e> {
     }
 }
 
-fn normalize_report(shared: &SensorMetadata<'_>, report: &Value) -> Result<Value, &'static str> {
+fn normalize_report(shared: &SensorMetadata<'_>, report: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut members = BTreeMap::new();
     if let Some(kind) = text(report, "type") {
         put_text(&mut members, "type", Some(&vocabulary::measurement(kind)));
@@ -79,8 +79,8 @@ fn normalize_report(shared: &SensorMetadata<'_>, report: &Value) -> Result<Value
     put_text(&mut members, "deviceID", text(report, "deviceID").or(shared.device));
     for (name, inherited) in shared.times {
         if let Some(time) = text(report, name).map(timestamp).or(inherited) {
-            members.insert(name.to_owned(), Value::Number(Decimal::from(time?)));
+            members.insert(name.to_owned(), DocumentValue::Number(Decimal::from(time?)));
         }
     }
-    Ok(Value::Object(members))
+    Ok(DocumentValue::Object(members))
 }

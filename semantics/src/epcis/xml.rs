@@ -2,7 +2,7 @@
 //!
 //! Members from later versions of the standard are wrapped in `extension` elements, which may be nested. These wrappers
 //! are flattened.
-use crate::{json::Value, number::Decimal, xml::Element};
+use crate::{json::DocumentValue, number::Decimal, xml::Element};
 use std::collections::BTreeMap;
 
 /// The elements that may contain events.
@@ -14,7 +14,7 @@ const EXTENSIONS: [&str; 2] = ["extension", "baseExtension"];
 const NUMBERS: [&str; 7] = ["value", "minValue", "maxValue", "meanValue", "sDev", "percRank", "percValue"];
 
 /// Returns the events of a document, a query result or a standalone event.
-pub(super) fn events(root: &Element) -> Vec<Value> {
+pub(super) fn events(root: &Element) -> Vec<DocumentValue> {
     if root.name.ends_with("Event") {
         return vec![event(root)];
     }
@@ -23,15 +23,16 @@ pub(super) fn events(root: &Element) -> Vec<Value> {
     inside.flat_map(events).collect()
 }
 
-fn event(element: &Element) -> Value {
+fn event(element: &Element) -> DocumentValue {
     let mut members = BTreeMap::from([("type".to_owned(), text(&element.name))]);
     collect(element, &mut members);
-    Value::Object(members)
+    DocumentValue::Object(members)
 }
 
-fn collect(element: &Element, members: &mut BTreeMap<String, Value>) {
+fn collect(element: &Element, members: &mut BTreeMap<String, DocumentValue>) {
     for child in &element.children {
-        let each = |convert: fn(&Element) -> Value| Value::Array(child.children.iter().map(convert).collect());
+        let each =
+            |convert: fn(&Element) -> DocumentValue| DocumentValue::Array(child.children.iter().map(convert).collect());
         let value = match child.name.as_str() {
             name if EXTENSIONS.contains(&name) => {
                 collect(child, members);
@@ -45,9 +46,9 @@ fn collect(element: &Element, members: &mut BTreeMap<String, Value>) {
             "persistentDisposition" => {
                 let terms_named = |name: &str| {
                     let terms = child.children.iter().filter(|term| term.name == name).map(|term| text(&term.text));
-                    (name.to_owned(), Value::Array(terms.collect()))
+                    (name.to_owned(), DocumentValue::Array(terms.collect()))
                 };
-                Value::Object(BTreeMap::from([terms_named("set"), terms_named("unset")]))
+                DocumentValue::Object(BTreeMap::from([terms_named("set"), terms_named("unset")]))
             }
             _ => text(&child.text),
         };
@@ -55,49 +56,49 @@ fn collect(element: &Element, members: &mut BTreeMap<String, Value>) {
     }
 }
 
-fn text(text: &str) -> Value {
-    Value::Text(text.to_owned())
+fn text(text: &str) -> DocumentValue {
+    DocumentValue::Text(text.to_owned())
 }
 
 /// Parses a number. Invalid input remains a string and is rejected later if a number is required.
-fn number(digits: &str) -> Value {
-    Decimal::parse(digits).map_or_else(|_| text(digits), Value::Number)
+fn number(digits: &str) -> DocumentValue {
+    Decimal::parse(digits).map_or_else(|_| text(digits), DocumentValue::Number)
 }
 
 /// Converts an element's children to the members of an object.
-fn object(element: &Element) -> Value {
-    Value::Object(element.children.iter().map(|child| (child.name.clone(), text(&child.text))).collect())
+fn object(element: &Element) -> DocumentValue {
+    DocumentValue::Object(element.children.iter().map(|child| (child.name.clone(), text(&child.text))).collect())
 }
 
-fn quantity(element: &Element) -> Value {
+fn quantity(element: &Element) -> DocumentValue {
     let value = |child: &Element| if child.name == "quantity" { number(&child.text) } else { text(&child.text) };
-    Value::Object(element.children.iter().map(|child| (child.name.clone(), value(child))).collect())
+    DocumentValue::Object(element.children.iter().map(|child| (child.name.clone(), value(child))).collect())
 }
 
 /// Converts `<source type="...">...</source>` to `{"type": ..., "source": ...}`.
-fn typed(element: &Element) -> Value {
+fn typed(element: &Element) -> DocumentValue {
     let kind = element.attribute("type").map(|kind| ("type".to_owned(), text(kind)));
-    Value::Object(kind.into_iter().chain([(element.name.clone(), text(&element.text))]).collect())
+    DocumentValue::Object(kind.into_iter().chain([(element.name.clone(), text(&element.text))]).collect())
 }
 
-fn sensor(element: &Element) -> Value {
+fn sensor(element: &Element) -> DocumentValue {
     let reports = element.children.iter().filter(|child| child.name == "sensorReport").map(attributes);
-    let mut members = BTreeMap::from([("sensorReport".to_owned(), Value::Array(reports.collect()))]);
+    let mut members = BTreeMap::from([("sensorReport".to_owned(), DocumentValue::Array(reports.collect()))]);
     members.extend(element.child("sensorMetadata").map(|found| ("sensorMetadata".to_owned(), attributes(found))));
-    Value::Object(members)
+    DocumentValue::Object(members)
 }
 
-fn attributes(element: &Element) -> Value {
+fn attributes(element: &Element) -> DocumentValue {
     let value = |(name, value): &(String, String)| {
         let value = match (name.as_str(), value.as_str()) {
-            ("booleanValue", "true" | "1") => Value::Bool(true),
-            ("booleanValue", "false" | "0") => Value::Bool(false),
+            ("booleanValue", "true" | "1") => DocumentValue::Bool(true),
+            ("booleanValue", "false" | "0") => DocumentValue::Bool(false),
             (name, digits) if NUMBERS.contains(&name) => number(digits),
             (_, other) => text(other),
         };
         (name.clone(), value)
     };
-    Value::Object(element.attributes.iter().map(value).collect())
+    DocumentValue::Object(element.attributes.iter().map(value).collect())
 }
 
 #[cfg(test)]

@@ -8,6 +8,6 @@ mod writer;
 
 pub(crate) use reader::parse_lenient;
 pub use reader::{parse, parse_allow_duplicates};
-pub use value::Value;
+pub use value::DocumentValue;
 pub(crate) use writer::quoted;
 pub use writer::write;

@@ -1,5 +1,5 @@
 //! A single-pass JSON parser.
-use super::Value;
+use super::DocumentValue;
 use crate::{error::Error, number::Decimal};
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 /// # Errors
 /// Returns [`Error::MalformedPayload`] if the input violates RFC 8259 or a rule of [this module](super), and
 /// [`Error::LimitExceeded`] if it is nested too deeply or a number is too large.
-pub fn parse(text: &[u8], depth_max: usize) -> Result<Value, Error> {
+pub fn parse(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     read(text, depth_max, ParseOptions::default())
 }
 
 /// Parses JSON like [`parse`], but tolerates the quirks of embedded devices: a byte order mark, trailing NUL bytes, and
 /// `NaN`, `inf` or `Infinity`, which become `null`.
-pub(crate) fn parse_lenient(text: &[u8], depth_max: usize) -> Result<Value, Error> {
+pub(crate) fn parse_lenient(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     read(text, depth_max, ParseOptions { lenient: true, allow_duplicates: false })
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn parse_lenient(text: &[u8], depth_max: usize) -> Result<Value, Erro
 ///
 /// # Errors
 /// Returns the same errors as [`parse`], except for duplicate keys.
-pub fn parse_allow_duplicates(text: &[u8], depth_max: usize) -> Result<Value, Error> {
+pub fn parse_allow_duplicates(text: &[u8], depth_max: usize) -> Result<DocumentValue, Error> {
     read(text, depth_max, ParseOptions { lenient: false, allow_duplicates: true })
 }
 
@@ -37,7 +37,7 @@ struct ParseOptions {
 /// The tokens that programs emit for non-finite numbers. They are matched case-insensitively.
 const NON_FINITE_TOKENS: [&str; 3] = ["nan", "infinity", "inf"];
 
-fn read(text: &[u8], depth_max: usize, options: ParseOptions) -> Result<Value, Error> {
+fn read(text: &[u8], depth_max: usize, options: ParseOptions) -> Result<DocumentValue, Error> {
     let text = std::str::from_utf8(text).map_err(|error| Error::payload(error.valid_up_to(), "invalid UTF-8"))?;
     let mut reader = JsonReader { text, at: 0, depth_max, options };
     if options.lenient && text.starts_with('\u{feff}') {
@@ -61,17 +61,17 @@ struct JsonReader<'a> {
 }
 
 impl<'a> JsonReader<'a> {
-    fn value(&mut self, depth: usize) -> Result<Value, Error> {
+    fn value(&mut self, depth: usize) -> Result<DocumentValue, Error> {
         if self.options.lenient && self.take_non_finite() {
-            return Ok(Value::Null);
+            return Ok(DocumentValue::Null);
         }
         match self.peek() {
             Some(b'{') => self.object(self.nested_depth(depth)?),
             Some(b'[') => self.array(self.nested_depth(depth)?),
-            Some(b'"') => self.string().map(Value::Text),
-            Some(b't') => self.literal("true", Value::Bool(true)),
-            Some(b'f') => self.literal("false", Value::Bool(false)),
-            Some(b'n') => self.literal("null", Value::Null),
+            Some(b'"') => self.string().map(DocumentValue::Text),
+            Some(b't') => self.literal("true", DocumentValue::Bool(true)),
+            Some(b'f') => self.literal("false", DocumentValue::Bool(false)),
+            Some(b'n') => self.literal("null", DocumentValue::Null),
             Some(b'-' | b'0'..=b'9') => self.number(),
             Some(_) => Err(self.error("expected a JSON value")),
             None => Err(self.error("unexpected end of input")),
@@ -94,12 +94,12 @@ impl<'a> JsonReader<'a> {
         Ok(depth.saturating_add(1))
     }
 
-    fn object(&mut self, depth: usize) -> Result<Value, Error> {
+    fn object(&mut self, depth: usize) -> Result<DocumentValue, Error> {
         self.advance(1);
         let mut members = BTreeMap::new();
         self.skip_whitespace();
         if self.take(b'}') {
-            return Ok(Value::Object(members));
+            return Ok(DocumentValue::Object(members));
         }
         loop {
             self.skip_whitespace();
@@ -119,7 +119,7 @@ impl<'a> JsonReader<'a> {
             }
             self.skip_whitespace();
             if self.take(b'}') {
-                return Ok(Value::Object(members));
+                return Ok(DocumentValue::Object(members));
             }
             if !self.take(b',') {
                 return Err(self.error("expected a comma or a closing brace"));
@@ -127,19 +127,19 @@ impl<'a> JsonReader<'a> {
         }
     }
 
-    fn array(&mut self, depth: usize) -> Result<Value, Error> {
+    fn array(&mut self, depth: usize) -> Result<DocumentValue, Error> {
         self.advance(1);
         let mut elements = Vec::new();
         self.skip_whitespace();
         if self.take(b']') {
-            return Ok(Value::Array(elements));
+            return Ok(DocumentValue::Array(elements));
         }
         loop {
             self.skip_whitespace();
             elements.push(self.value(depth)?);
             self.skip_whitespace();
             if self.take(b']') {
-                return Ok(Value::Array(elements));
+                return Ok(DocumentValue::Array(elements));
             }
             if !self.take(b',') {
                 return Err(self.error("expected a comma or a closing bracket"));
@@ -147,7 +147,7 @@ impl<'a> JsonReader<'a> {
         }
     }
 
-    fn literal(&mut self, word: &str, value: Value) -> Result<Value, Error> {
+    fn literal(&mut self, word: &str, value: DocumentValue) -> Result<DocumentValue, Error> {
         if !self.rest().starts_with(word) {
             return Err(self.error("expected a JSON value"));
         }
@@ -156,7 +156,7 @@ impl<'a> JsonReader<'a> {
     }
 
     /// Checks the number grammar (RFC 8259, section 6) and converts the number with [`Decimal::parse`].
-    fn number(&mut self) -> Result<Value, Error> {
+    fn number(&mut self) -> Result<DocumentValue, Error> {
         let start = self.at;
         self.take(b'-');
         let whole_at = self.at;
@@ -174,7 +174,7 @@ impl<'a> JsonReader<'a> {
             self.digits()?;
         }
         let text = self.text.get(start..self.at).unwrap_or_default();
-        Decimal::parse(text).map(Value::Number)
+        Decimal::parse(text).map(DocumentValue::Number)
     }
 
     fn digits(&mut self) -> Result<usize, Error> {
@@ -287,7 +287,7 @@ mod tests {
     use super::*;
     use crate::{json::write, limits::DEPTH_MAX};
 
-    fn read(text: &str) -> Result<Value, Error> {
+    fn read(text: &str) -> Result<DocumentValue, Error> {
         parse(text.as_bytes(), DEPTH_MAX)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// A JSON value, extended with the byte strings of CBOR and the ABI.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Value {
+pub enum DocumentValue {
     /// `null`.
     Null,
     /// `true` or `false`.
@@ -16,12 +16,12 @@ pub enum Value {
     /// A byte string. JSON input never produces one.
     Bytes(Vec<u8>),
     /// An ordered list of values.
-    Array(Vec<Value>),
+    Array(Vec<DocumentValue>),
     /// A map with unique keys. The order of keys in the document is not preserved.
-    Object(BTreeMap<String, Value>),
+    Object(BTreeMap<String, DocumentValue>),
 }
 
-impl Value {
+impl DocumentValue {
     /// Returns the member `name` if this is an object that has it.
     pub fn get(&self, name: &str) -> Option<&Self> {
         self.as_object()?.get(name)

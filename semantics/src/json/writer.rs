@@ -1,24 +1,24 @@
 //! A deterministic JSON serializer that emits no whitespace.
-use super::Value;
+use super::DocumentValue;
 use std::fmt::Write as _;
 
 /// Serializes a value. Keys are sorted bytewise. Byte strings are encoded as unpadded base64url, as in RFC 8428.
-pub fn write(value: &Value) -> String {
+pub fn write(value: &DocumentValue) -> String {
     let mut text = String::new();
     append(value, &mut text);
     text
 }
 
-fn append(value: &Value, out: &mut String) {
+fn append(value: &DocumentValue, out: &mut String) {
     match value {
-        Value::Null => out.push_str("null"),
-        Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
-        Value::Number(number) => {
+        DocumentValue::Null => out.push_str("null"),
+        DocumentValue::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
+        DocumentValue::Number(number) => {
             let _ = write!(out, "{number}");
         }
-        Value::Text(text) => quote(text, out),
-        Value::Bytes(bytes) => quote(&crate::base64::encode(bytes), out),
-        Value::Array(elements) => {
+        DocumentValue::Text(text) => quote(text, out),
+        DocumentValue::Bytes(bytes) => quote(&crate::base64::encode(bytes), out),
+        DocumentValue::Array(elements) => {
             out.push('[');
             for (position, element) in elements.iter().enumerate() {
                 if position > 0 {
@@ -28,7 +28,7 @@ fn append(value: &Value, out: &mut String) {
             }
             out.push(']');
         }
-        Value::Object(members) => {
+        DocumentValue::Object(members) => {
             out.push('{');
             for (position, (name, member)) in members.iter().enumerate() {
                 if position > 0 {

@@ -1,11 +1,11 @@
 //! Parses filter expressions and type-checks their function extensions (RFC 9535, section 2.4.3).
 use super::{
     cursor::Cursor,
-    query::{Step, segments},
+    query::{PathStep, segments},
 };
 use crate::{
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::QUERY_DEPTH_MAX,
 };
 
@@ -56,11 +56,11 @@ pub(super) fn logical(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error
 }
 
 /// Converts a validated filter to a step if it is a single equality between a singular query and a literal.
-pub(super) fn equality(text: &str) -> Option<Step> {
+pub(super) fn equality(text: &str) -> Option<PathStep> {
     let mut cursor = Cursor::new(text);
     cursor.take("@").then_some(())?;
     let path = segments(&mut cursor, QUERY_DEPTH_MAX).ok()??;
-    if path.iter().any(|step| matches!(step, Step::Where { .. })) {
+    if path.iter().any(|step| matches!(step, PathStep::Where { .. })) {
         return None;
     }
     cursor.skip_whitespace();
@@ -68,14 +68,14 @@ pub(super) fn equality(text: &str) -> Option<Step> {
     cursor.skip_whitespace();
     let equals = if cursor.at_string() {
         let text = cursor.string().ok()?;
-        Value::Text(text)
+        DocumentValue::Text(text)
     } else {
         let literal = cursor.rest();
         cursor.take(literal);
         json::parse(literal.as_bytes(), 1).ok()?
     };
-    let is_literal = !matches!(equals, Value::Array(_) | Value::Object(_));
-    (is_literal && cursor.rest().is_empty()).then_some(Step::Where { path, equals })
+    let is_literal = !matches!(equals, DocumentValue::Array(_) | DocumentValue::Object(_));
+    (is_literal && cursor.rest().is_empty()).then_some(PathStep::Where { path, equals })
 }
 
 fn basic(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {

@@ -7,4 +7,4 @@ mod cursor;
 mod filter;
 mod query;
 
-pub use query::{Path, Query, Step};
+pub use query::{Path, PathStep, Query};

@@ -2,7 +2,7 @@
 use super::{cursor::Cursor, filter};
 use crate::{
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::{QUERY_SEGMENTS_MAX, SELECTOR_BYTES_MAX},
 };
 use std::fmt;
@@ -20,12 +20,12 @@ pub struct Path {
     /// Whether the path starts at the current element (`@`) instead of the root.
     pub relative: bool,
     /// The segments of the path, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PathStep>,
 }
 
 /// A segment of a [`Path`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum PathStep {
     /// Selects an object member.
     Name(String),
     /// Selects an array element. A negative index counts from the end.
@@ -33,9 +33,9 @@ pub enum Step {
     /// Selects the first element or member that matches an equality filter, such as `[?@.name == 'lat']`.
     Where {
         /// The path of the compared value, relative to the element.
-        path: Vec<Step>,
+        path: Vec<PathStep>,
         /// The literal to compare with.
-        equals: Value,
+        equals: DocumentValue,
     },
 }
 
@@ -77,15 +77,15 @@ impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.relative { "@" } else { "$" })?;
         self.steps.iter().try_for_each(|step| match step {
-            Step::Index(index) => write!(f, "[{index}]"),
-            Step::Where { path, equals } => {
+            PathStep::Index(index) => write!(f, "[{index}]"),
+            PathStep::Where { path, equals } => {
                 let path = Self { relative: true, steps: path.clone() };
                 write!(f, "[?{path} == {}]", json::write(equals))
             }
-            Step::Name(name) if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') => {
+            PathStep::Name(name) if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') => {
                 write!(f, ".{name}")
             }
-            Step::Name(name) => write!(f, "['{name}']"),
+            PathStep::Name(name) => write!(f, "['{name}']"),
         })
     }
 }
@@ -112,16 +112,21 @@ impl Path {
     }
 
     fn is_singular(&self) -> bool {
-        self.steps.iter().all(|step| !matches!(step, Step::Where { .. }))
+        self.steps.iter().all(|step| !matches!(step, PathStep::Where { .. }))
     }
 
     /// Returns the value that the path selects, if any.
-    pub fn find<'v>(&self, root: &'v Value, current: &'v Value) -> Option<&'v Value> {
+    pub fn find<'v>(&self, root: &'v DocumentValue, current: &'v DocumentValue) -> Option<&'v DocumentValue> {
         self.search(root, current, &mut 0)
     }
 
     /// Works like [`Self::find`] and adds the number of elements that filters tested to `visited`.
-    pub(crate) fn search<'v>(&self, root: &'v Value, current: &'v Value, visited: &mut usize) -> Option<&'v Value> {
+    pub(crate) fn search<'v>(
+        &self,
+        root: &'v DocumentValue,
+        current: &'v DocumentValue,
+        visited: &mut usize,
+    ) -> Option<&'v DocumentValue> {
         walk(&self.steps, if self.relative { current } else { root }, visited)
     }
 }
@@ -132,20 +137,20 @@ const NOT_SINGULAR: Error = Error::InvalidQuery {
          \"when\" to filter its elements",
 };
 
-fn walk<'v>(steps: &[Step], from: &'v Value, visited: &mut usize) -> Option<&'v Value> {
+fn walk<'v>(steps: &[PathStep], from: &'v DocumentValue, visited: &mut usize) -> Option<&'v DocumentValue> {
     let mut value = from;
     for step in steps {
         value = match step {
-            Step::Name(name) => value.get(name)?,
-            Step::Index(index) => element(value.as_array()?, *index)?,
-            Step::Where { path, equals } => {
-                let mut is_match = |element: &&'v Value| {
+            PathStep::Name(name) => value.get(name)?,
+            PathStep::Index(index) => element(value.as_array()?, *index)?,
+            PathStep::Where { path, equals } => {
+                let mut is_match = |element: &&'v DocumentValue| {
                     *visited = visited.saturating_add(1);
                     walk(path, element, &mut 0) == Some(equals)
                 };
                 match value {
-                    Value::Array(elements) => elements.iter().find(|element| is_match(element))?,
-                    Value::Object(members) => members.values().find(|element| is_match(element))?,
+                    DocumentValue::Array(elements) => elements.iter().find(|element| is_match(element))?,
+                    DocumentValue::Object(members) => members.values().find(|element| is_match(element))?,
                     _ => return None,
                 }
             }
@@ -154,14 +159,14 @@ fn walk<'v>(steps: &[Step], from: &'v Value, visited: &mut usize) -> Option<&'v 
     Some(value)
 }
 
-fn element(elements: &[Value], index: i64) -> Option<&Value> {
+fn element(elements: &[DocumentValue], index: i64) -> Option<&DocumentValue> {
     let from_end = usize::try_from(index.unsigned_abs()).ok()?;
     let position = if index < 0 { elements.len().checked_sub(from_end)? } else { from_end };
     elements.get(position)
 }
 
 /// Parses all following segments. Returns their steps if every segment is executable.
-pub(super) fn segments(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Vec<Step>>, Error> {
+pub(super) fn segments(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Vec<PathStep>>, Error> {
     let mut steps = Some(Vec::new());
     loop {
         let before = cursor.at;
@@ -187,7 +192,7 @@ pub(super) fn segments(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<V
     }
 }
 
-fn dotted(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Error> {
+fn dotted(cursor: &mut Cursor<'_>) -> Result<Option<PathStep>, Error> {
     if cursor.take("*") {
         return Ok(None);
     }
@@ -196,7 +201,7 @@ fn dotted(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Error> {
             "expected a name or * after the dot; put names with special characters in brackets, as in $['1-0:1.8.0']",
         )
     })?;
-    Ok(Some(Step::Name(name.to_owned())))
+    Ok(Some(PathStep::Name(name.to_owned())))
 }
 
 fn descendant(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {
@@ -209,7 +214,7 @@ fn descendant(cursor: &mut Cursor<'_>, depth: usize) -> Result<(), Error> {
 }
 
 /// Parses the selectors after `[`. Returns a step if there is exactly one selector and it is executable.
-fn bracketed(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Error> {
+fn bracketed(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PathStep>, Error> {
     cursor.skip_whitespace();
     let mut step = selector(cursor, depth)?;
     loop {
@@ -224,9 +229,9 @@ fn bracketed(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Erro
     }
 }
 
-fn selector(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Error> {
+fn selector(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PathStep>, Error> {
     match cursor.peek() {
-        Some('\'' | '"') => Ok(Some(Step::Name(cursor.string()?))),
+        Some('\'' | '"') => Ok(Some(PathStep::Name(cursor.string()?))),
         Some('*') => {
             cursor.bump();
             Ok(None)
@@ -243,14 +248,14 @@ fn selector(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<Step>, Error
     }
 }
 
-fn index_or_slice(cursor: &mut Cursor<'_>) -> Result<Option<Step>, Error> {
+fn index_or_slice(cursor: &mut Cursor<'_>) -> Result<Option<PathStep>, Error> {
     let at_integer = |cursor: &Cursor<'_>| matches!(cursor.peek(), Some('-' | '0'..='9'));
     let start = if at_integer(cursor) { Some(cursor.integer()?) } else { None };
     let after = cursor.at;
     cursor.skip_whitespace();
     if !cursor.take(":") {
         cursor.at = after;
-        return Ok(start.map(Step::Index));
+        return Ok(start.map(PathStep::Index));
     }
     cursor.skip_whitespace();
     if at_integer(cursor) {

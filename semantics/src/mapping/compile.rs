@@ -11,9 +11,9 @@ use crate::{
     abi::Signature,
     binary::{Layout, LayoutItem, compile_layout},
     error::Error,
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::{CONSTANT_BITS_MAX, DOCUMENT_DEPTH_MAX, PROGRAM_BYTES_MAX, RULES_MAX},
-    model::Model,
+    model::SemanticModel,
     protobuf::Schema,
     text::{LinePatterns, Pattern},
 };
@@ -23,7 +23,7 @@ const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "
 /// The additional members of a document for binary payloads.
 const BINARY: [&str; 4] = ["layout", "endian", "bitOrder", "port"];
 
-pub(crate) fn compile(model: &Model, format: Format, program: &[u8]) -> Result<Mapping, Error> {
+pub(crate) fn compile(model: &SemanticModel, format: Format, program: &[u8]) -> Result<Mapping, Error> {
     if program.len() > PROGRAM_BYTES_MAX {
         return Err(Error::limit("bytes of a mapping", PROGRAM_BYTES_MAX));
     }
@@ -39,14 +39,14 @@ pub(crate) fn compile(model: &Model, format: Format, program: &[u8]) -> Result<M
 
 /// Returns the JSON pointer of the first oversized number. A short literal such as `1e-4000` expands to thousands of
 /// digits.
-fn find_oversized_number(value: &Value) -> Option<String> {
+fn find_oversized_number(value: &DocumentValue) -> Option<String> {
     match value {
-        Value::Number(number) => (number.bits() > CONSTANT_BITS_MAX).then(String::new),
-        Value::Array(list) => {
+        DocumentValue::Number(number) => (number.bits() > CONSTANT_BITS_MAX).then(String::new),
+        DocumentValue::Array(list) => {
             let mut each = list.iter().enumerate();
             each.find_map(|(position, inner)| find_oversized_number(inner).map(|at| format!("/{position}{at}")))
         }
-        Value::Object(members) => {
+        DocumentValue::Object(members) => {
             members.iter().find_map(|(name, inner)| find_oversized_number(inner).map(|at| format!("/{name}{at}")))
         }
         _ => None,
@@ -55,9 +55,9 @@ fn find_oversized_number(value: &Value) -> Option<String> {
 
 /// Compiles the document at the JSON pointer `at`, which is nested inside `depth` other documents.
 pub(super) fn document(
-    model: &Model,
+    model: &SemanticModel,
     format: Format,
-    document: &Value,
+    document: &DocumentValue,
     at: &str,
     depth: usize,
 ) -> Result<Mapping, Error> {

@@ -5,7 +5,7 @@ use super::{
     selector::{CompileContext, Scope, Selector},
 };
 use crate::{
-    error::Error, expression::Expression, json::Value, jsonpath::Path, limits::DEPTH_MAX, meter::Work,
+    error::Error, expression::Expression, json::DocumentValue, jsonpath::Path, limits::DEPTH_MAX, meter::Work,
     number::Rational, raw_value::RawValue,
 };
 
@@ -43,7 +43,7 @@ const COMPARISON: [&str; 7] = ["path", "equals", "in", "exists", "minimum", "max
 
 impl Condition {
     pub(crate) fn compile(
-        value: &Value,
+        value: &DocumentValue,
         at: &str,
         context: &mut CompileContext<'_>,
         depth: usize,
@@ -52,9 +52,9 @@ impl Condition {
             return Err(Error::mapping(at, format!("conditions may be nested at most {DEPTH_MAX} levels deep")));
         }
         let depth = depth.saturating_add(1);
-        if let Value::Text(text) = value {
+        if let DocumentValue::Text(text) = value {
             let expression = Expression::parse(text).map_err(|reason| Error::mapping(at, reason))?;
-            let each = expression.names().iter().map(|name| context.named(name, at).map(Operand::plain));
+            let each = expression.names().iter().map(|name| Operand::variable(name, at, context));
             return Ok(Self::Expression { inputs: each.collect::<Result<_, _>>()?, expression });
         }
         for (name, build) in [("all", Self::All as fn(Vec<Self>) -> Self), ("any", Self::Any)] {
@@ -98,7 +98,7 @@ impl Condition {
                 // An array or object exists even though it is not a scalar value.
                 (is_container(operand, scope, work)? || operand.evaluate(scope, work)?.is_some()) == *exists
             }
-            Self::Null(path) => matches!(scope.tree(path, work)?, Some(Value::Null)),
+            Self::Null(path) => matches!(scope.tree(path, work)?, Some(DocumentValue::Null)),
             Self::Between { operand, minimum, maximum } => {
                 let raw_value = match operand.evaluate(scope, work) {
                     // Treat an array or object as non-numeric, like a string. OPC UA encodes a status as either a
@@ -151,18 +151,20 @@ impl Condition {
 /// Returns whether the operand selects an array or an object.
 fn is_container(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Result<bool, Error> {
     let OperandSource::Select(Selector::Tree(path)) = &operand.source else { return Ok(false) };
-    Ok(matches!(scope.tree(path, work)?, Some(Value::Array(_) | Value::Object(_))))
+    Ok(matches!(scope.tree(path, work)?, Some(DocumentValue::Array(_) | DocumentValue::Object(_))))
 }
 
 fn compile_comparison(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Condition, Error> {
     let path =
         members.get("path").ok_or_else(|| members.invalid("path", "is required: it selects the value to test"))?;
     let operand = Operand::standalone(path, &members.at("path"), context)?;
-    let raw_value = |value: &Value, name: &str| {
+    let raw_value = |value: &DocumentValue, name: &str| {
         let raw_value = RawValue::from_value(value).ok().flatten();
         raw_value.ok_or_else(|| members.invalid(name, "must be a number, string or boolean"))
     };
-    if let (Some(Value::Null), OperandSource::Select(Selector::Tree(path))) = (members.get("equals"), &operand.source) {
+    if let (Some(DocumentValue::Null), OperandSource::Select(Selector::Tree(path))) =
+        (members.get("equals"), &operand.source)
+    {
         return Ok(Condition::Null(path.clone()));
     }
     if let Some(value) = members.get("equals") {

@@ -17,11 +17,11 @@ use super::{
 use crate::{
     base64,
     error::Error,
-    json::Value,
+    json::DocumentValue,
     jsonpath::Path,
     limits::{CONTENT_DEPTH_MAX, PAYLOAD_BYTES_MAX},
     meter::{Work, prices},
-    model::Model,
+    model::SemanticModel,
     raw_value::RawValue,
 };
 use alloy_primitives::hex;
@@ -59,7 +59,7 @@ impl Content {
     /// Compiles the `content` member of a document, if it has one.
     pub(crate) fn compile(
         document: Members<'_>,
-        model: &Model,
+        model: &SemanticModel,
         context: &mut CompileContext<'_>,
         depth: usize,
     ) -> Result<Option<Self>, Error> {
@@ -86,7 +86,7 @@ impl Content {
         };
         let inner = members.get("mapping");
         let inner = inner.ok_or_else(|| members.invalid("mapping", "is required: it decodes the nested payload"))?;
-        let format = inner.get("format").and_then(Value::as_text).and_then(Format::from_name);
+        let format = inner.get("format").and_then(DocumentValue::as_text).and_then(Format::from_name);
         let format =
             format.ok_or_else(|| members.invalid("mapping/format", "must name the format of the nested payload"))?;
         let mapping = compile::document(model, format, inner, &members.at("mapping"), depth.saturating_add(1))?;
@@ -119,7 +119,7 @@ impl Content {
         let size = match value {
             NestedPayload::RawValue(RawValue::Text(text)) => text.len(),
             NestedPayload::RawValue(RawValue::Bytes(bytes)) => bytes.len(),
-            NestedPayload::Tree(Value::Array(list)) => list.len(),
+            NestedPayload::Tree(DocumentValue::Array(list)) => list.len(),
             _ => 0,
         };
         work.spend(if matches!(value, NestedPayload::Tree(_)) { prices::STEP } else { prices::PARSE_BYTE }, size)?;
@@ -166,7 +166,7 @@ impl Content {
 pub(crate) enum NestedPayload<'a> {
     RawValue(&'a RawValue),
     /// An array or an object.
-    Tree(&'a Value),
+    Tree(&'a DocumentValue),
 }
 
 impl<'a> NestedPayload<'a> {
@@ -180,11 +180,11 @@ impl<'a> NestedPayload<'a> {
 
     /// Converts an array of integers to big-endian words of `width` bytes. The integers may be signed.
     fn words(self, width: usize) -> Option<Vec<u8>> {
-        let Self::Tree(Value::Array(list)) = self else { return None };
+        let Self::Tree(DocumentValue::Array(list)) = self else { return None };
         let mut bytes = Vec::with_capacity(list.len().saturating_mul(width));
         for value in list {
             let number = match value {
-                Value::Text(text) => match text.strip_prefix("0x") {
+                DocumentValue::Text(text) => match text.strip_prefix("0x") {
                     Some(digits) => i32::from_str_radix(digits, 16).ok()?,
                     None => text.parse().ok()?,
                 },
@@ -202,7 +202,7 @@ impl<'a> NestedPayload<'a> {
     fn describe(self) -> String {
         match self {
             Self::RawValue(raw_value) => raw_value.describe(),
-            Self::Tree(Value::Array(list)) => format!("an array of {} elements", list.len()),
+            Self::Tree(DocumentValue::Array(list)) => format!("an array of {} elements", list.len()),
             Self::Tree(_) => "an object".to_owned(),
         }
     }

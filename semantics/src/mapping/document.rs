@@ -1,7 +1,7 @@
 //! Typed access to the members of a JSON object, with errors that carry a JSON pointer.
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     limits::CONSTANT_BITS_MAX,
     number::{Decimal, Rational},
 };
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy)]
 pub(crate) struct Members<'a> {
     at: &'a str,
-    members: &'a BTreeMap<String, Value>,
+    members: &'a BTreeMap<String, DocumentValue>,
 }
 
 impl<'a> Members<'a> {
@@ -19,7 +19,7 @@ impl<'a> Members<'a> {
     ///
     /// # Errors
     /// Returns [`Error::InvalidMapping`] if the value is not an object or has a member that is not in `known`.
-    pub(crate) fn new(value: &'a Value, at: &'a str, known: &[&str]) -> Result<Self, Error> {
+    pub(crate) fn new(value: &'a DocumentValue, at: &'a str, known: &[&str]) -> Result<Self, Error> {
         let members = value.as_object().ok_or_else(|| Error::mapping(at, "must be an object"))?;
         if let Some(name) = members.keys().find(|name| !known.contains(&name.as_str())) {
             return Err(Error::mapping(
@@ -34,7 +34,7 @@ impl<'a> Members<'a> {
         format!("{}/{name}", self.at)
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&'a Value> {
+    pub(crate) fn get(&self, name: &str) -> Option<&'a DocumentValue> {
         self.members.get(name)
     }
 
@@ -43,15 +43,15 @@ impl<'a> Members<'a> {
     }
 
     pub(crate) fn text(&self, name: &str) -> Result<Option<&'a str>, Error> {
-        self.typed(name, "must be a string", Value::as_text)
+        self.typed(name, "must be a string", DocumentValue::as_text)
     }
 
     pub(crate) fn flag(&self, name: &str) -> Result<bool, Error> {
-        Ok(self.typed(name, "must be true or false", Value::as_bool)?.unwrap_or(false))
+        Ok(self.typed(name, "must be true or false", DocumentValue::as_bool)?.unwrap_or(false))
     }
 
-    pub(crate) fn array(&self, name: &str) -> Result<Option<&'a [Value]>, Error> {
-        self.typed(name, "must be an array", Value::as_array)
+    pub(crate) fn array(&self, name: &str) -> Result<Option<&'a [DocumentValue]>, Error> {
+        self.typed(name, "must be an array", DocumentValue::as_array)
     }
 
     /// Returns the member as an integer from 0 to `max`.
@@ -68,8 +68,8 @@ impl<'a> Members<'a> {
     pub(crate) fn rational(&self, name: &str) -> Result<Option<Rational>, Error> {
         let Some(value) = self.get(name) else { return Ok(None) };
         let number = match value {
-            Value::Number(number) => Ok(number.to_rational()),
-            Value::Text(text) => Rational::parse(text),
+            DocumentValue::Number(number) => Ok(number.to_rational()),
+            DocumentValue::Text(text) => Rational::parse(text),
             _ => Err(Error::NoValue),
         };
         let number = number.map_err(|_| self.invalid(name, "must be a number or a string such as \"1/3\""))?;
@@ -83,7 +83,12 @@ impl<'a> Members<'a> {
         Error::mapping(self.at(name), reason)
     }
 
-    fn typed<T>(&self, name: &str, reason: &str, read: impl Fn(&'a Value) -> Option<T>) -> Result<Option<T>, Error> {
+    fn typed<T>(
+        &self,
+        name: &str,
+        reason: &str,
+        read: impl Fn(&'a DocumentValue) -> Option<T>,
+    ) -> Result<Option<T>, Error> {
         match self.get(name) {
             None => Ok(None),
             Some(value) => read(value).map(Some).ok_or_else(|| self.invalid(name, reason)),

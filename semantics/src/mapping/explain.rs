@@ -6,8 +6,8 @@ use super::{
 use crate::{
     calendar::write_rfc3339,
     error::Error,
-    json::{self, Value},
-    jsonpath::{Path, Step},
+    json::{self, DocumentValue},
+    jsonpath::{Path, PathStep},
     meter::{Work, WorkCounter},
     raw_value::RawValue,
     senml::Record,
@@ -29,9 +29,9 @@ pub struct Explanation {
 /// One application of a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleApplication {
-    /// The JSON pointer of the rule within the mapping.
+    /// The JSON pointer of the rule within the mapping. It ends in `/time` for [`RuleOutcome::TimeReplaced`].
     pub rule: String,
-    /// The IRI of the property. It is empty for a nested payload.
+    /// The IRI of the property. It is empty for a nested payload or a time.
     pub property: String,
     /// Each selector of the rule, with a description of the value that it selected.
     pub found: Vec<(String, String)>,
@@ -57,6 +57,8 @@ pub enum RuleOutcome {
     NoValue,
     /// The rule was skipped because its condition is false.
     ConditionFalse,
+    /// The payload's timestamp was replaced by the message's time, for this reason. The rule's own outcome follows.
+    TimeReplaced(Error),
     /// The value was rejected.
     ValueRejected(Error),
 }
@@ -122,7 +124,7 @@ fn describe_selection(selector: &Selector, scope: Scope<'_>) -> String {
 }
 
 /// Describes where a path fails to resolve and what the document contains at that point.
-fn describe_missing(path: &Path, root: &Value, current: &Value) -> String {
+fn describe_missing(path: &Path, root: &DocumentValue, current: &DocumentValue) -> String {
     let (mut at, mut value) =
         (Path { relative: path.relative, steps: Vec::new() }, if path.relative { current } else { root });
     for step in &path.steps {
@@ -134,19 +136,19 @@ fn describe_missing(path: &Path, root: &Value, current: &Value) -> String {
         at.steps.push(step.clone());
     }
     let wanted = match path.steps.get(at.steps.len()) {
-        Some(Step::Name(name)) => format!("no {} in {at}", json::quoted(name)),
-        Some(Step::Index(index)) => format!("no element {index} in {at}"),
-        Some(filter @ Step::Where { .. }) => {
+        Some(PathStep::Name(name)) => format!("no {} in {at}", json::quoted(name)),
+        Some(PathStep::Index(index)) => format!("no element {index} in {at}"),
+        Some(filter @ PathStep::Where { .. }) => {
             let filter = Path { relative: true, steps: vec![filter.clone()] };
             format!("no element of {at} matches {filter}")
         }
         None => "nothing".to_owned(),
     };
     match value {
-        Value::Object(members) if !members.is_empty() => {
+        DocumentValue::Object(members) if !members.is_empty() => {
             format!("nothing: {wanted}; available members: {}", join_names(members.keys().map(String::as_str)))
         }
-        Value::Array(elements) => format!("nothing: {wanted}, an array of {} elements", elements.len()),
+        DocumentValue::Array(elements) => format!("nothing: {wanted}, an array of {} elements", elements.len()),
         _ => format!("nothing: {wanted}"),
     }
 }

@@ -13,6 +13,7 @@ mod condition;
 mod content;
 mod decoded;
 mod document;
+mod event_time;
 mod explain;
 mod observation;
 mod operand;
@@ -23,11 +24,14 @@ mod setting;
 mod subject;
 mod table;
 mod time;
+mod tree;
 mod unit;
 mod write;
 
 pub use decoded::{DecodedPayload, ValueRejected};
 pub(crate) use document::Members;
+pub(crate) use event_time::Timestamp;
+pub use event_time::{EventTime, TimeSource};
 pub use explain::{Explanation, RuleApplication, RuleOutcome};
 pub use observation::Observation;
 
@@ -36,12 +40,13 @@ use crate::{
     binary::{Field, Layout},
     error::Error,
     meter::{Meter, prices},
-    model::Model,
+    model::SemanticModel,
     protobuf::Schema,
     text::LinePatterns,
 };
 use alloy_primitives::B256;
 use content::Content;
+use event_time::{Clock, TimePolicy};
 use rule::Rule;
 
 /// The format of a payload.
@@ -147,7 +152,7 @@ impl Format {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mapping {
     format: Format,
-    model: Model,
+    model: SemanticModel,
     rules: Vec<Rule>,
     /// The layout, for binary payloads.
     layout: Option<Layout>,
@@ -169,7 +174,7 @@ impl Mapping {
     /// # Errors
     /// Returns [`Error::InvalidMapping`] with the location and a description of the first problem, or an error if a
     /// limit is exceeded.
-    pub fn compile(model: &Model, format: Format, program: &[u8]) -> Result<Self, Error> {
+    pub fn compile(model: &SemanticModel, format: Format, program: &[u8]) -> Result<Self, Error> {
         compile::compile(model, format, program)
     }
 
@@ -179,7 +184,7 @@ impl Mapping {
     }
 
     /// Returns the model that the mapping targets.
-    pub fn model(&self) -> &Model {
+    pub fn model(&self) -> &SemanticModel {
         &self.model
     }
 
@@ -196,7 +201,7 @@ impl Mapping {
     /// Decodes a payload into observations. An invalid value is rejected without affecting the others.
     ///
     /// `subject` and `now_ms` (Unix milliseconds) are the default subject and time. The mapping can override both with
-    /// values from the payload.
+    /// values from the payload. Timestamps are not checked for plausibility, which is the job of [`Self::read_message`].
     ///
     /// # Errors
     /// Returns an error if the payload is malformed, a required value is missing or invalid, a limit is exceeded, or
@@ -209,13 +214,51 @@ impl Mapping {
         now_ms: u64,
         meter: &mut dyn Meter,
     ) -> Result<DecodedPayload, Error> {
-        run::run(self, subject, payload, now_ms, meter, None)
+        let clock = Clock { now: EventTime::message(now_ms), enforces_tolerance: false };
+        run::run(self, subject, payload, clock, meter, None)
     }
 
-    /// Decodes a payload like [`Self::read`] and reports the outcome of each rule.
+    /// Decodes the payload of a thing's message like [`Self::read`], and checks its timestamps against `message_time`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::read`].
+    pub fn read_message(
+        &self,
+        subject: B256,
+        payload: &[u8],
+        message_time: EventTime,
+        meter: &mut dyn Meter,
+    ) -> Result<DecodedPayload, Error> {
+        run::run(self, subject, payload, Clock { now: message_time, enforces_tolerance: true }, meter, None)
+    }
+
+    /// Checks a timestamp that [`Self::read`] returned for `property` against the time of its message, and returns the
+    /// time to use. The tolerance is that of the property's first rule.
+    ///
+    /// # Errors
+    /// Returns [`Error::TimeTooOld`] or [`Error::TimeAhead`] if the mapping rejects the timestamp.
+    pub fn check_time(&self, property: B256, time_ms: u64, message_time: EventTime) -> Result<EventTime, Error> {
+        let policy = self.model.properties().iter().position(|known| known.id == property);
+        let policy = policy.and_then(|property| self.time_policy(property));
+        let clock = Clock { now: message_time, enforces_tolerance: true };
+        let policy = policy.unwrap_or(TimePolicy::default_for(self.format));
+        policy.check(Timestamp { ms: time_ms, is_relative: false }, clock).map(|resolved| resolved.time)
+    }
+
+    /// Returns the policy that is declared for the first rule of a property, or else for the envelope around that rule.
+    fn time_policy(&self, property: usize) -> Option<TimePolicy> {
+        if let Some(rule) = self.rules.iter().find(|rule| rule.property == property) {
+            return rule.setting.time.as_ref()?.policy();
+        }
+        let content = self.content.as_ref()?;
+        content.mapping.time_policy(property).or_else(|| content.setting.time.as_ref()?.policy())
+    }
+
+    /// Decodes a payload like [`Self::read_message`] and reports the outcome of each rule.
     pub fn explain(&self, subject: B256, payload: &[u8], now_ms: u64, meter: &mut dyn Meter) -> Explanation {
         let mut applied = Vec::new();
-        let result = run::run(self, subject, payload, now_ms, meter, Some(&mut applied));
+        let clock = Clock { now: EventTime::message(now_ms), enforces_tolerance: true };
+        let result = run::run(self, subject, payload, clock, meter, Some(&mut applied));
         let rules = (0..self.rules.len()).map(|position| format!("/observations/{position}"));
         let unused = rules.filter(|rule| applied.iter().all(|step: &RuleApplication| step.rule != *rule)).collect();
         Explanation { result, applied, unused }

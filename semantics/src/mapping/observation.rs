@@ -1,7 +1,8 @@
 //! Observations and their canonical form.
+use super::TimeSource;
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     limits::TEXT_BYTES_MAX,
     model::{Property, ValueKind, from_i256, to_i256},
     number::{Decimal, Rational, Rounding},
@@ -31,6 +32,8 @@ pub struct Observation {
     pub unit: String,
     /// The observation time, in Unix milliseconds.
     pub time_ms: u64,
+    /// The origin of the time.
+    pub time_source: TimeSource,
 }
 
 /// The decimal exponent of positions, which are stored in units of 1e-7 degree.
@@ -40,22 +43,25 @@ const RIGHT_ANGLE: i128 = 900_000_000;
 
 impl Observation {
     /// Converts the observation to a JSON object for display.
-    pub fn to_value(&self, iri: &str) -> Value {
-        let text = |text: String| Value::Text(text);
-        let number =
-            || Decimal::new(from_i256(self.number), i32::from(self.exponent)).map_or(Value::Null, Value::Number);
+    pub fn to_value(&self, iri: &str) -> DocumentValue {
+        let text = |text: String| DocumentValue::Text(text);
+        let number = || {
+            Decimal::new(from_i256(self.number), i32::from(self.exponent))
+                .map_or(DocumentValue::Null, DocumentValue::Number)
+        };
         let value = match self.kind {
             ValueKind::Number => number(),
-            ValueKind::Bool => Value::Bool(self.number != I256::ZERO),
+            ValueKind::Bool => DocumentValue::Bool(self.number != I256::ZERO),
             ValueKind::Text => text(String::from_utf8_lossy(&self.data).into_owned()),
             ValueKind::Bytes => text(format!("0x{}", hex::encode(&self.data))),
             ValueKind::Position => {
                 let (latitude, longitude) = unpack(self.number);
                 let degrees = |number: i128| {
-                    Decimal::new(number, i32::from(POSITION_EXPONENT)).map_or(Value::Null, Value::Number)
+                    Decimal::new(number, i32::from(POSITION_EXPONENT))
+                        .map_or(DocumentValue::Null, DocumentValue::Number)
                 };
                 let members = [("latitude", degrees(latitude)), ("longitude", degrees(longitude))];
-                Value::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+                DocumentValue::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
             }
         };
         let members = [
@@ -64,8 +70,11 @@ impl Observation {
             ("value", value),
             ("unit", text(self.unit.clone())),
             ("time", text(crate::calendar::write_rfc3339(self.time_ms))),
+            ("timeSource", text(self.time_source.name().to_owned())),
         ];
-        Value::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>())
+        DocumentValue::Object(
+            members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect::<BTreeMap<_, _>>(),
+        )
     }
 
     /// Returns whether the observation is in canonical form for `property`. This is always true for the results of
@@ -114,6 +123,7 @@ pub(crate) fn observe(property: &Property, raw_value: &RawValue, exact: bool) ->
         data: Vec::new(),
         unit: property.unit.clone(),
         time_ms: 0,
+        time_source: TimeSource::Message,
     };
     match property.kind {
         ValueKind::Number => {
@@ -180,6 +190,7 @@ pub(crate) fn observe_position(property: &Property, degrees: [&Rational; 2]) -> 
         data: Vec::new(),
         unit: property.unit.clone(),
         time_ms: 0,
+        time_source: TimeSource::Message,
     })
 }
 
@@ -218,14 +229,14 @@ fn bounded(bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Format, Mapping, Model, WorkCounter};
+    use crate::{Format, Mapping, SemanticModel, WorkCounter};
 
     #[test]
     fn decoded_observations_are_canonical_and_altered_ones_are_not() {
         let model = br#"{"iri":"urn:m","properties":[
             {"iri":"urn:t","unit":"Cel","exponent":-1,"minimum":-40,"maximum":85},
             {"iri":"urn:p","kind":"Position","unit":"deg"}, {"iri":"urn:b","kind":"Bool"}, {"iri":"urn:s","kind":"Text"}]}"#;
-        let model = Model::parse(model).unwrap();
+        let model = SemanticModel::parse(model).unwrap();
         let program = br#"{"observations":[{"property":"urn:t","value":"$.t"},{"property":"urn:b","value":"$.b"},
             {"property":"urn:p","position":{"latitude":"$.y","longitude":"$.x"}},{"property":"urn:s","value":"$.s"}]}"#;
         let mapping = Mapping::compile(&model, Format::Json, program).unwrap();

@@ -8,7 +8,7 @@ use crate::{
     binary::absent,
     error::Error,
     expression::Expression,
-    json::Value,
+    json::DocumentValue,
     meter::{Work, prices},
     number::{Decimal, Rational},
     raw_value::{RawValue, with_point},
@@ -36,8 +36,13 @@ pub(crate) struct Operand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum OperandSource {
     Select(Selector),
-    Compute { expression: Expression, inputs: Vec<Operand> },
+    Compute {
+        expression: Expression,
+        inputs: Vec<Operand>,
+    },
     Constant(RawValue),
+    /// The variable `now`: the message's time in Unix seconds.
+    Now,
 }
 
 /// An `enum` table that maps codes to values.
@@ -139,7 +144,7 @@ impl Operand {
     }
 
     /// Compiles a standalone operand, which is either a selector or an object with operand members.
-    pub(crate) fn standalone(value: &Value, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+    pub(crate) fn standalone(value: &DocumentValue, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if is_operand(value) {
             return Self::compile(Members::new(value, at, &OPERAND)?, context);
         }
@@ -148,8 +153,20 @@ impl Operand {
 
     /// Creates an operand that returns the selected value unchanged.
     pub(crate) fn plain(selector: Selector) -> Self {
+        Self::untransformed(OperandSource::Select(selector))
+    }
+
+    /// Compiles an implicit variable of an expression. Its name is used as a selector, except for `now`.
+    pub(crate) fn variable(name: &str, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+        if name == "now" && context.fields.iter().all(|field| field != name) {
+            return Ok(Self::untransformed(OperandSource::Now));
+        }
+        context.named(name, at).map(Self::plain)
+    }
+
+    fn untransformed(source: OperandSource) -> Self {
         Self {
-            source: OperandSource::Select(selector),
+            source,
             part: None,
             point: None,
             default: None,
@@ -167,6 +184,7 @@ impl Operand {
         let raw = match &self.source {
             OperandSource::Select(selector) => scope.select(selector, work)?,
             OperandSource::Constant(raw_value) => Some(raw_value.clone()),
+            OperandSource::Now => Some(RawValue::Number(Decimal::new(work.now_ms, -3)?.to_rational())),
             OperandSource::Compute { expression, inputs } => {
                 expression.evaluate(&numbers(inputs, scope, work)?, work)?.map(RawValue::Number)
             }
@@ -228,7 +246,16 @@ impl Operand {
         match &self.source {
             OperandSource::Select(selector) => vec![selector],
             OperandSource::Compute { inputs, .. } => inputs.iter().flat_map(Self::selectors).collect(),
-            OperandSource::Constant(_) => Vec::new(),
+            OperandSource::Constant(_) | OperandSource::Now => Vec::new(),
+        }
+    }
+
+    /// Returns whether the operand reads the variable `now`.
+    pub(crate) fn reads_now(&self) -> bool {
+        match &self.source {
+            OperandSource::Now => true,
+            OperandSource::Compute { inputs, .. } => inputs.iter().any(Self::reads_now),
+            OperandSource::Select(_) | OperandSource::Constant(_) => false,
         }
     }
 }
@@ -246,11 +273,11 @@ pub(crate) fn numbers(
     each.collect()
 }
 
-fn is_operand(value: &Value) -> bool {
+fn is_operand(value: &DocumentValue) -> bool {
     ["value", "compute", "constant"].iter().any(|name| value.get(name).is_some())
 }
 
-/// Compiles one operand per variable of an expression. A variable that `with` does not define is used as a selector.
+/// Compiles one operand per variable of an expression. A variable that `with` does not define is implicit.
 pub(crate) fn inputs(
     members: Members<'_>,
     expression: &Expression,
@@ -265,14 +292,14 @@ pub(crate) fn inputs(
     }
     let each = expression.names().iter().map(|name| match with.and_then(|with| with.get(name)) {
         Some(value) => Operand::standalone(value, &members.at(&format!("with/{name}")), context),
-        None => context.named(name, &members.at("compute")).map(Operand::plain),
+        None => Operand::variable(name, &members.at("compute"), context),
     });
     each.collect()
 }
 
 impl Enumeration {
     fn compile(members: Members<'_>) -> Result<Option<Self>, Error> {
-        let raw_value = |value: &Value, name: &str| {
+        let raw_value = |value: &DocumentValue, name: &str| {
             RawValue::from_value(value).map_err(|_| members.invalid(name, "must be a number, string, boolean or null"))
         };
         let otherwise = members.get("otherwise").map(|value| raw_value(value, "otherwise")).transpose()?;

@@ -9,10 +9,10 @@ use super::{
 use crate::{
     binary::is_inline,
     error::Error,
-    json::Value,
+    json::DocumentValue,
     jsonpath::Path,
     mapping::Format,
-    model::{Model, ValueKind},
+    model::{SemanticModel, ValueKind},
 };
 
 /// A compiled entry of `observations`.
@@ -64,10 +64,10 @@ const RULE: [&str; 8] = ["property", "position", "unit", "each", "required", "ex
 impl Rule {
     /// Compiles the rule at the JSON pointer `at`. `document` provides the defaults for all rules.
     pub(crate) fn compile(
-        value: &Value,
+        value: &DocumentValue,
         at: &str,
         document: Members<'_>,
-        model: &Model,
+        model: &SemanticModel,
         context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
         let members = Members::new(value, at, &[&RULE[..], &SETTING[..], &OPERAND[..]].concat())?;

@@ -3,15 +3,19 @@ use super::{
     DecodedPayload, Format, Mapping,
     content::{Content, Encoding, NestedPayload},
     decoded::ValueRejected,
+    event_time::{Clock, EventTime, TimePolicy, Timestamp},
     explain::{RuleApplication, RuleOutcome},
     observation::{Observation, observe, observe_position},
     rule::{Rule, RuleValue},
     selector::{RecordSelector, Scope, Selector},
+    setting::Setting,
+    time::Time,
+    tree::{count_nodes, elements},
 };
 use crate::{
     abi, binary, cbor, epcis,
     error::{Error, OBSERVATIONS},
-    json::{self, Value},
+    json::{self, DocumentValue},
     limits::{DEPTH_MAX, OBSERVATIONS_MAX, PAYLOAD_BYTES_MAX},
     mbus, message_pack,
     meter::{Meter, Work, prices},
@@ -32,8 +36,18 @@ struct RuleDefaults {
     given: B256,
     /// The subjects for rules that have no `subject`.
     subjects: Vec<B256>,
-    time_ms: u64,
-    now_ms: u64,
+    /// The timestamp of the current record or event, in formats that define one.
+    native_time: Option<Timestamp>,
+    clock: Clock,
+}
+
+impl RuleDefaults {
+    fn for_record(&self, record: &Record) -> Self {
+        Self {
+            native_time: Some(Timestamp { ms: record.time_ms, is_relative: record.is_time_relative }),
+            ..self.clone()
+        }
+    }
 }
 
 /// Decodes a payload. If `steps` is given, each rule application is recorded in it.
@@ -41,7 +55,7 @@ pub(super) fn run(
     mapping: &Mapping,
     subject: B256,
     payload: &[u8],
-    now_ms: u64,
+    clock: Clock,
     meter: &mut dyn Meter,
     steps: Option<&mut Vec<RuleApplication>>,
 ) -> Result<DecodedPayload, Error> {
@@ -49,34 +63,13 @@ pub(super) fn run(
         return Err(Error::limit("bytes of a payload", PAYLOAD_BYTES_MAX));
     }
     let mut work = Work::new(meter);
-    let defaults = RuleDefaults { given: subject, subjects: vec![subject], time_ms: now_ms, now_ms };
+    let defaults = RuleDefaults { given: subject, subjects: vec![subject], native_time: None, clock };
     let mut decoded = DecodedPayload::default();
     MappingRun { mapping, at: "", decoded: &mut decoded, steps }.payload(payload, &defaults, &mut work)?;
     match decoded.rejected.first() {
         // If values were rejected and none was accepted, fail with the first reason.
         Some(first) if decoded.observations.is_empty() => Err(first.reason.clone()),
         _ => Ok(decoded),
-    }
-}
-
-/// Iterates over the elements of an array or the named members of an object. In XML, a single element is treated as a
-/// list of one.
-fn elements(container: Option<&Value>, format: Format) -> impl Iterator<Item = (Option<&str>, &Value)> {
-    let single = container.filter(|value| format == Format::Xml && value.as_array().is_none());
-    let list = single.map(std::slice::from_ref).or_else(|| container.and_then(Value::as_array)).unwrap_or_default();
-    let elements = list.iter().map(|element| (None, element));
-    let members = container.filter(|_| single.is_none()).and_then(Value::as_object).into_iter().flatten();
-    elements.chain(members.map(|(name, member)| (Some(name.as_str()), member)))
-}
-
-/// Counts the values and member names in a tree, including the root.
-fn count_nodes(tree: &Value) -> usize {
-    match tree {
-        Value::Array(list) => list.iter().map(count_nodes).fold(1, usize::saturating_add),
-        Value::Object(members) => {
-            members.values().map(|member| count_nodes(member).saturating_add(1)).fold(1, usize::saturating_add)
-        }
-        _ => 1,
     }
 }
 
@@ -90,24 +83,20 @@ struct MappingRun<'a> {
 
 impl MappingRun<'_> {
     fn payload(&mut self, payload: &[u8], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
-        let mapping = self.mapping;
+        let (mapping, now_ms) = (self.mapping, defaults.clock.now.ms);
         work.spend(mapping.format.byte_price(), payload.len())?;
         match mapping.format {
             Format::Json => self.tree(&json::parse_lenient(payload, DEPTH_MAX)?, defaults, work),
             Format::Cbor => self.tree(&cbor::parse(payload, DEPTH_MAX)?, defaults, work),
             Format::MessagePack => self.tree(&message_pack::parse(payload, DEPTH_MAX)?, defaults, work),
             Format::Xml => self.tree(&xml::parse(payload, DEPTH_MAX)?.into_document(), defaults, work),
-            Format::SenmlJson => {
-                self.records(&senml::parse_json(payload, defaults.now_ms, work.meter())?, defaults, work)
-            }
-            Format::SenmlCbor => {
-                self.records(&senml::parse_cbor(payload, defaults.now_ms, work.meter())?, defaults, work)
-            }
+            Format::SenmlJson => self.records(&senml::parse_json(payload, now_ms, work.meter())?, defaults, work),
+            Format::SenmlCbor => self.records(&senml::parse_cbor(payload, now_ms, work.meter())?, defaults, work),
             Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
                 work.step()?;
                 work.spend(prices::NUMBER, event.what().len())?;
-                let defaults =
-                    RuleDefaults { subjects: event.subjects(), time_ms: event.time_ms(), ..defaults.clone() };
+                let native_time = Some(Timestamp { ms: event.time_ms(), is_relative: false });
+                let defaults = RuleDefaults { subjects: event.subjects(), native_time, ..defaults.clone() };
                 self.tree(event.value(), &defaults, work)
             }),
             Format::AbiCall => {
@@ -126,8 +115,8 @@ impl MappingRun<'_> {
                 let lines = mapping.lines.read(payload, work)?;
                 self.lines(&lines, payload, defaults, work)
             }
-            Format::MBus => self.records(&mbus::parse(payload, defaults.now_ms, work)?, defaults, work),
-            Format::Sparkplug => self.records(&sparkplug::parse(payload, defaults.now_ms, work)?, defaults, work),
+            Format::MBus => self.records(&mbus::parse(payload, now_ms, work)?, defaults, work),
+            Format::Sparkplug => self.records(&sparkplug::parse(payload, now_ms, work)?, defaults, work),
             Format::Binary => {
                 let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
                 let mut on_scope = |scopes: &binary::Scopes, work: &mut Work<'_>| self.binary(scopes, defaults, work);
@@ -140,7 +129,7 @@ impl MappingRun<'_> {
         }
     }
 
-    fn tree(&mut self, root: &Value, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+    fn tree(&mut self, root: &DocumentValue, defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         let mapping = self.mapping;
         let whole = Scope::Tree { root, current: root, key: None };
         for (position, rule) in mapping.rules.iter().enumerate() {
@@ -212,8 +201,7 @@ impl MappingRun<'_> {
                     continue;
                 }
                 found = true;
-                let defaults = RuleDefaults { time_ms: current.time_ms, ..defaults.clone() };
-                self.apply(position, rule, Scope::Senml { pack, current }, &defaults, work)?;
+                self.apply(position, rule, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
                 if main.is_none() {
                     break;
                 }
@@ -236,8 +224,7 @@ impl MappingRun<'_> {
         let Selector::Record(selector) = &content.value else { return Ok(()) };
         for current in pack.iter().filter(|record| selector.matches(record)) {
             work.step()?;
-            let defaults = RuleDefaults { time_ms: current.time_ms, ..defaults.clone() };
-            self.apply_content(content, Scope::Senml { pack, current }, &defaults, work)?;
+            self.apply_content(content, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
         }
         Ok(())
     }
@@ -294,6 +281,7 @@ impl MappingRun<'_> {
         defaults: &RuleDefaults,
         work: &mut Work<'_>,
     ) -> Result<(), Error> {
+        work.now_ms = defaults.clock.now.ms;
         let outcome = self.observe(rule, scope, defaults, work);
         let outcome = match outcome {
             Ok(RuleOutcome::NoValue) if rule.required => Err(Error::NoValue),
@@ -356,10 +344,8 @@ impl MappingRun<'_> {
             }
         };
         let setting = &rule.setting;
-        observation.time_ms = match &setting.time {
-            Some(time) => time.evaluate(scope, defaults.now_ms, work)?.unwrap_or(defaults.time_ms),
-            None => defaults.time_ms,
-        };
+        let time = self.time(setting, scope, defaults, work)?;
+        (observation.time_ms, observation.time_source) = (time.ms, time.source);
         let subjects = setting.subject.resolve(scope, &defaults.subjects, defaults.given, work)?;
         if self.decoded.observations.len().saturating_add(subjects.len()) > OBSERVATIONS_MAX {
             return Err(Error::limit(OBSERVATIONS, OBSERVATIONS_MAX));
@@ -375,6 +361,24 @@ impl MappingRun<'_> {
         })
     }
 
+    /// Determines the time of a rule or nested payload, and records why the payload's timestamp was replaced.
+    fn time(
+        &mut self,
+        setting: &Setting,
+        scope: Scope<'_>,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<EventTime, Error> {
+        let native = Time::Native(TimePolicy::default_for(self.mapping.format));
+        let time = setting.time.as_deref().unwrap_or(&native);
+        let resolved = time.resolve(scope, defaults.native_time, defaults.clock, work)?;
+        if let (Some(steps), Some(fault)) = (&mut self.steps, resolved.fault) {
+            let (at, outcome) = (format!("{}/time", self.at), RuleOutcome::TimeReplaced(fault));
+            steps.push(RuleApplication::new(at, String::new(), time.selectors().into_iter(), scope, outcome));
+        }
+        Ok(resolved.time)
+    }
+
     /// Decodes a nested payload. If that fails and the content is not required, the envelope's own observations are
     /// kept.
     fn apply_content(
@@ -386,6 +390,7 @@ impl MappingRun<'_> {
     ) -> Result<(), Error> {
         work.step()?;
         let before = self.decoded.observations.len();
+        work.now_ms = defaults.clock.now.ms;
         let outcome = self.decode_content(content, scope, defaults, work);
         let outcome = match outcome {
             Ok(RuleOutcome::NoValue) if content.required => Err(Error::NoValue),
@@ -421,9 +426,9 @@ impl MappingRun<'_> {
             return Ok(RuleOutcome::ConditionFalse);
         }
         let tree = match &content.value {
-            Selector::Tree(path) => {
-                scope.tree(path, work)?.filter(|value| matches!(value, Value::Array(_) | Value::Object(_)))
-            }
+            Selector::Tree(path) => scope
+                .tree(path, work)?
+                .filter(|value| matches!(value, DocumentValue::Array(_) | DocumentValue::Object(_))),
             _ => None,
         };
         let raw_value = if tree.is_some() { None } else { scope.select(&content.value, work)? };
@@ -432,13 +437,10 @@ impl MappingRun<'_> {
             (None, Some(raw_value)) => NestedPayload::RawValue(raw_value),
             (None, None) => return Ok(RuleOutcome::NoValue),
         };
-        let time_ms = match &setting.time {
-            Some(time) => time.evaluate(scope, defaults.now_ms, work)?.unwrap_or(defaults.time_ms),
-            None => defaults.time_ms,
-        };
+        let now = self.time(setting, scope, defaults, work)?;
         let subjects = setting.subject.resolve(scope, &defaults.subjects, defaults.given, work)?;
         let given = subjects.first().copied().unwrap_or(defaults.given);
-        let defaults = RuleDefaults { given, subjects, time_ms, now_ms: time_ms };
+        let defaults = RuleDefaults { given, subjects, native_time: None, clock: Clock { now, ..defaults.clock } };
         let at = format!("{}/content/mapping", self.at);
         let mapping = &content.mapping;
         let steps = self.steps.as_deref_mut();
@@ -451,7 +453,7 @@ impl MappingRun<'_> {
             ) => run.tree(tree, &defaults, work)?,
             (NestedPayload::Tree(tree), Encoding::None, Format::SenmlJson) => {
                 work.spend(prices::PARSE_BYTE, count_nodes(tree))?;
-                run.records(&senml::resolve(tree, time_ms, work.meter())?, &defaults, work)?;
+                run.records(&senml::resolve(tree, now.ms, work.meter())?, &defaults, work)?;
             }
             _ => {
                 let port = content.port().map(|port| scope.select(port, work)).transpose()?.flatten();

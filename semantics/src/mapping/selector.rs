@@ -3,7 +3,7 @@ use super::{document::Members, setting::SettingsCache};
 use crate::{
     binary::{Field, Layout, Scopes, compile_field, is_inline},
     error::Error,
-    json::{Value, quoted},
+    json::{DocumentValue, quoted},
     jsonpath::Path,
     limits::RULES_MAX,
     mapping::Format,
@@ -98,23 +98,23 @@ pub(crate) struct CompileContext<'a> {
 
 impl CompileContext<'_> {
     /// Compiles the selector at the JSON pointer `at`.
-    pub(crate) fn selector(&mut self, value: &Value, at: &str) -> Result<Selector, Error> {
+    pub(crate) fn selector(&mut self, value: &DocumentValue, at: &str) -> Result<Selector, Error> {
         match (self.format, value) {
-            (Format::Binary, Value::Text(name)) => self.field_named(name, at),
-            (Format::Binary, Value::Object(_)) => self.inline_field(value, at),
+            (Format::Binary, DocumentValue::Text(name)) => self.field_named(name, at),
+            (Format::Binary, DocumentValue::Object(_)) => self.inline_field(value, at),
             (Format::Binary, _) => Err(Error::mapping(at, "must be a field name or an inline field definition")),
-            (Format::Text, Value::Text(text)) if text.contains('{') => self.inline_pattern(text, at),
-            (Format::Text, Value::Text(name)) => self.field_named(name, at),
+            (Format::Text, DocumentValue::Text(text)) if text.contains('{') => self.inline_pattern(text, at),
+            (Format::Text, DocumentValue::Text(name)) => self.field_named(name, at),
             (Format::Text, _) => {
                 Err(Error::mapping(at, "must be a pattern such as \"{} °C\" or a name defined in \"lines\""))
             }
-            (format, Value::Text(text)) if format.has_records() && text == "@~" => Ok(Selector::Key),
-            (Format::Sparkplug, Value::Text(text)) if text.starts_with("@.") => {
+            (format, DocumentValue::Text(text)) if format.has_records() && text == "@~" => Ok(Selector::Key),
+            (Format::Sparkplug, DocumentValue::Text(text)) if text.starts_with("@.") => {
                 Ok(Selector::Property(text.get(2..).unwrap_or_default().to_owned()))
             }
             (format, _) if format.has_records() => record(value, at).map(Selector::Record),
-            (_, Value::Text(text)) if text == "@~" && self.in_each => Ok(Selector::Key),
-            (_, Value::Text(text)) => self.path(text, at).map(Selector::Tree),
+            (_, DocumentValue::Text(text)) if text == "@~" && self.in_each => Ok(Selector::Key),
+            (_, DocumentValue::Text(text)) => self.path(text, at).map(Selector::Tree),
             _ => Err(Error::mapping(at, "must be a JSONPath query (RFC 9535), such as \"$.data.temperature\"")),
         }
     }
@@ -125,7 +125,7 @@ impl CompileContext<'_> {
             format if format.has_records() => {
                 Err(Error::mapping(at, format!("\"with\" must select a record for the variable {name}")))
             }
-            Format::Binary | Format::Text => self.selector(&Value::Text(name.to_owned()), at),
+            Format::Binary | Format::Text => self.selector(&DocumentValue::Text(name.to_owned()), at),
             _ if self.in_each => self.path(&format!("@.{name}"), at).map(Selector::Tree),
             _ => self.path(&format!("$.{name}"), at).map(Selector::Tree),
         }
@@ -145,7 +145,7 @@ impl CompileContext<'_> {
             return Err(Error::mapping(at, "@ refers to the current element and requires \"each\""));
         }
         let what = if abi { "parameter" } else { "schema field" };
-        if let (Some(parameters), false, Some(crate::jsonpath::Step::Name(first))) =
+        if let (Some(parameters), false, Some(crate::jsonpath::PathStep::Name(first))) =
             (&self.parameters, path.relative, path.steps.first())
             && !parameters.contains(first)
         {
@@ -184,7 +184,7 @@ impl CompileContext<'_> {
         Ok(Selector::Field(name))
     }
 
-    fn inline_field(&mut self, value: &Value, at: &str) -> Result<Selector, Error> {
+    fn inline_field(&mut self, value: &DocumentValue, at: &str) -> Result<Selector, Error> {
         let layout = self.layout.ok_or_else(|| Error::mapping(at, "an inline field requires a binary layout"))?;
         let mut field = compile_field(value, at, layout)?;
         if self.inline.len() >= RULES_MAX {
@@ -208,8 +208,8 @@ pub(crate) fn part(text: &str, at: &str) -> Result<Pattern, Error> {
     }
 }
 
-fn record(value: &Value, at: &str) -> Result<RecordSelector, Error> {
-    if let Value::Text(text) = value {
+fn record(value: &DocumentValue, at: &str) -> Result<RecordSelector, Error> {
+    if let DocumentValue::Text(text) = value {
         if text.matches('*').count() > 1 {
             return Err(Error::mapping(at, "at most one * wildcard is allowed; specify a prefix, a suffix or both"));
         }
@@ -249,8 +249,8 @@ impl fmt::Display for Selector {
 #[derive(Clone, Copy)]
 pub(crate) enum Scope<'a> {
     Tree {
-        root: &'a Value,
-        current: &'a Value,
+        root: &'a DocumentValue,
+        current: &'a DocumentValue,
         key: Option<&'a str>,
     },
     Binary(&'a Scopes),
@@ -314,7 +314,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the subtree that a path selects.
-    pub(crate) fn tree(&self, path: &Path, work: &mut Work<'_>) -> Result<Option<&'a Value>, Error> {
+    pub(crate) fn tree(&self, path: &Path, work: &mut Work<'_>) -> Result<Option<&'a DocumentValue>, Error> {
         let Self::Tree { root, current, .. } = self else { return Ok(None) };
         let mut visited = 0;
         let found = path.search(root, current, &mut visited);

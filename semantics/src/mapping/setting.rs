@@ -1,6 +1,6 @@
 //! The settings of a rule or a nested payload: its condition, time and subject.
 use super::{condition::Condition, document::Members, selector::CompileContext, subject::Subject, time::Time};
-use crate::{error::Error, json::Value};
+use crate::{error::Error, json::DocumentValue};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The members that a document may define as defaults for all its rules.
@@ -47,7 +47,7 @@ impl Setting {
     }
 }
 
-type Compile<T> = fn(&Value, &str, &mut CompileContext<'_>) -> Result<T, Error>;
+type Compile<T> = fn(&DocumentValue, &str, &mut CompileContext<'_>) -> Result<T, Error>;
 
 /// Compiles one setting from the rule's members, or else from the document's.
 fn compile_setting<T>(

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     error::Error,
     identifier::{self, Gs1Key},
-    json::Value,
+    json::DocumentValue,
     limits::OBSERVATIONS_MAX,
     meter::{Work, prices},
     model::to_i256,
@@ -25,6 +25,8 @@ pub(crate) enum Subject {
     Given,
     /// An identifier from the payload.
     Named(Operand),
+    /// A named part of the default subject, such as one of its sensors, or that subject itself if there is no name.
+    Part(Operand),
     /// An EUI-64 or a MAC address.
     Eui(Operand),
     /// The EPC of an RFID tag.
@@ -45,7 +47,7 @@ const KEYS: [(&str, &str, &[(&str, &str)]); 5] = [
 ];
 
 impl Subject {
-    pub(crate) fn compile(value: &Value, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+    pub(crate) fn compile(value: &DocumentValue, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if value.as_text() == Some("given") {
             return Ok(Self::Given);
         }
@@ -53,8 +55,12 @@ impl Subject {
             Some(value) => Operand::standalone(value, &members.at(name), context).map(Some),
             None => Ok(None),
         };
-        for (name, build) in [("eui", Self::Eui as fn(Operand) -> Self), ("epc", Self::Epc), ("barcode", Self::Barcode)]
-        {
+        for (name, build) in [
+            ("eui", Self::Eui as fn(Operand) -> Self),
+            ("epc", Self::Epc),
+            ("barcode", Self::Barcode),
+            ("part", Self::Part),
+        ] {
             if value.get(name).is_some() {
                 return Ok(part(Members::new(value, at, &[name])?, name, context)?.map_or(Self::Default, build));
             }
@@ -99,7 +105,7 @@ impl Subject {
             Self::Given => Ok(vec![given]),
             Self::Named(operand) => {
                 if let OperandSource::Select(Selector::Tree(path)) = &operand.source
-                    && let Some(Value::Array(list)) = scope.tree(path, work)?
+                    && let Some(DocumentValue::Array(list)) = scope.tree(path, work)?
                 {
                     let mut found = Vec::with_capacity(list.len().min(OBSERVATIONS_MAX));
                     for value in list {
@@ -114,6 +120,12 @@ impl Subject {
                     return Ok(found);
                 }
                 Ok(vec![to_subject(&required(operand, work)?)?])
+            }
+            Self::Part(operand) => {
+                let Some(name) = operand.evaluate(scope, work)? else { return Ok(defaults.to_vec()) };
+                let name = name.text()?;
+                work.spend(prices::PARSE_BYTE, name.len().saturating_add(32).saturating_mul(defaults.len()))?;
+                Ok(defaults.iter().map(|whole| keccak256([whole.as_slice(), name.as_bytes()].concat())).collect())
             }
             Self::Eui(operand) => {
                 let raw_value = required(operand, work)?;

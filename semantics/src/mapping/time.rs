@@ -1,8 +1,10 @@
 //! Resolves the time of an observation.
 use super::{
+    Format,
     document::Members,
+    event_time::{Clock, ResolvedTime, TimePolicy, Timestamp},
     operand::{OPERAND, Operand},
-    selector::{CompileContext, Scope},
+    selector::{CompileContext, Scope, Selector},
 };
 use crate::{
     calendar::{
@@ -12,7 +14,7 @@ use crate::{
         zone::Zone,
     },
     error::Error,
-    json::Value,
+    json::DocumentValue,
     meter::Work,
     number::{Decimal, Rational},
     raw_value::RawValue,
@@ -21,12 +23,17 @@ use crate::{
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Time {
-    /// The time of the call, regardless of any time in the payload.
+    /// The time of the message, regardless of any time in the payload.
     Now,
+    /// The timestamp that the payload's format defines, as in SenML, Sparkplug and EPCIS.
+    Native(TimePolicy),
     FromPayload {
         /// The parts of the timestamp, such as a date and a time of day. They are joined with spaces.
         parts: Vec<Operand>,
         format: TimeFormat,
+        /// Whether a payload without the timestamp is normal, and is timed as if the mapping had no `time`.
+        optional: bool,
+        policy: TimePolicy,
     },
 }
 
@@ -38,7 +45,7 @@ pub(crate) enum TimeFormat {
     Text(Option<Zone>),
     /// A custom `strptime` format, with the default zone.
     Written(TimePattern, Option<Zone>),
-    /// A count of `10^exponent` seconds before the time of the call.
+    /// A count of `10^exponent` seconds before the time of the message.
     Ago(i32),
 }
 
@@ -48,22 +55,28 @@ const INVALID_FORMAT: &str = "must be iso8601, rfc3339, unix-s, unix-ms, unix-us
      such as %d.%m.%Y %H:%M:%S";
 
 impl Time {
-    pub(crate) fn compile(value: &Value, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+    pub(crate) fn compile(value: &DocumentValue, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
         if value.as_text() == Some("now") {
             return Ok(Self::Now);
         }
         if value.as_text().is_some() {
             return Err(Error::mapping(at, "must be \"now\" or an object with path and format"));
         }
-        let known = [&["path", "format", "zone"][..], &OPERAND[..]].concat();
+        let known = [&["path", "format", "zone", "optional"][..], &TimePolicy::MEMBERS[..], &OPERAND[..]].concat();
         let members = Members::new(value, at, &known)?;
+        let policy = TimePolicy::compile(members, context.format)?;
+        let has_native_time =
+            matches!(context.format, Format::SenmlJson | Format::SenmlCbor | Format::Sparkplug | Format::Epcis);
+        if has_native_time && known.iter().all(|name| !members.has(name) || TimePolicy::MEMBERS.contains(name)) {
+            return Ok(Self::Native(policy));
+        }
         let parts = match members.get("path") {
-            Some(Value::Array(list)) if (1..=PARTS_MAX).contains(&list.len()) => {
+            Some(DocumentValue::Array(list)) if (1..=PARTS_MAX).contains(&list.len()) => {
                 let each = list.iter().enumerate();
                 each.map(|(index, value)| Operand::standalone(value, &members.at(&format!("path/{index}")), context))
                     .collect::<Result<_, _>>()?
             }
-            Some(Value::Array(_)) => {
+            Some(DocumentValue::Array(_)) => {
                 return Err(members.invalid("path", format!("must have 1 to {PARTS_MAX} selectors")));
             }
             _ => vec![Operand::with_selector(members, "path", context)?],
@@ -85,41 +98,94 @@ impl Time {
         if members.has("zone") && matches!(format, TimeFormat::Ago(_)) {
             return Err(members.invalid("zone", "is not allowed with s-ago or ms-ago"));
         }
-        Ok(Self::FromPayload { parts, format })
+        Ok(Self::FromPayload { parts, format, optional: members.flag("optional")?, policy })
     }
 
-    /// Returns the time in Unix milliseconds, or `None` if the payload has no time.
-    pub(crate) fn evaluate(&self, scope: Scope<'_>, now_ms: u64, work: &mut Work<'_>) -> Result<Option<u64>, Error> {
-        let Self::FromPayload { parts, format } = self else { return Ok(Some(now_ms)) };
-        let Some(raw_value) = joined(parts, scope, work)? else { return Ok(None) };
+    /// Returns the policy for the timestamps that this reads.
+    pub(crate) fn policy(&self) -> Option<TimePolicy> {
+        match self {
+            Self::Now => None,
+            Self::Native(policy) | Self::FromPayload { policy, .. } => Some(*policy),
+        }
+    }
+
+    /// Returns the selectors of the timestamp.
+    pub(crate) fn selectors(&self) -> Vec<&Selector> {
+        match self {
+            Self::FromPayload { parts, .. } => parts.iter().flat_map(Operand::selectors).collect(),
+            Self::Now | Self::Native(_) => Vec::new(),
+        }
+    }
+
+    /// Determines the time of an observation. `native` is the timestamp that the payload's format defines, if any.
+    ///
+    /// # Errors
+    /// Returns an error if the timestamp is missing, invalid or implausible, and the policy does not replace it.
+    pub(crate) fn resolve(
+        &self,
+        scope: Scope<'_>,
+        native: Option<Timestamp>,
+        clock: Clock,
+        work: &mut Work<'_>,
+    ) -> Result<ResolvedTime, Error> {
+        let (policy, timestamp) = match self {
+            Self::Now => return Ok(clock.now.into()),
+            Self::Native(policy) => (policy, native),
+            Self::FromPayload { parts, format, optional, policy } => match read(parts, format, scope, clock, work) {
+                Ok(Some(timestamp)) => (policy, Some(timestamp)),
+                Ok(None) if *optional => (policy, native),
+                Ok(None) => return policy.replace(Error::TimeNotFound, clock),
+                Err(fault) => return policy.replace(fault, clock),
+            },
+        };
+        timestamp.map_or(Ok(clock.now.into()), |timestamp| policy.check(timestamp, clock))
+    }
+}
+
+/// Reads a timestamp, or returns `None` if the payload has none.
+fn read(
+    parts: &[Operand],
+    format: &TimeFormat,
+    scope: Scope<'_>,
+    clock: Clock,
+    work: &mut Work<'_>,
+) -> Result<Option<Timestamp>, Error> {
+    let Some(raw_value) = joined(parts, scope, work)? else { return Ok(None) };
+    let seconds = format.unix_seconds(&raw_value, clock.now.ms, work)?;
+    // A clock that was reset to 1970 in a zone east of Greenwich shows a time before the epoch.
+    let is_reset = clock.enforces_tolerance && seconds.is_negative();
+    let ms = if is_reset { 0 } else { to_milliseconds(&seconds)? };
+    let is_now = ms == clock.now.ms && parts.iter().any(Operand::reads_now);
+    Ok(Some(Timestamp { ms, is_relative: is_now || matches!(format, TimeFormat::Ago(_)) }))
+}
+
+impl TimeFormat {
+    fn unix_seconds(&self, raw_value: &RawValue, now_ms: u64, work: &mut Work<'_>) -> Result<Rational, Error> {
         let invalid = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
         let number = raw_value.metered_number(work)?;
         let seconds = |exponent: i32| {
             let number = number.clone().ok_or_else(|| invalid("a numeric timestamp"))?;
             number.multiply(&Decimal::new(1, exponent)?.to_rational())
         };
-        match format {
-            TimeFormat::Unix(exponent, None) => to_milliseconds(&seconds(*exponent)?).map(Some),
-            TimeFormat::Unix(exponent, Some(zone)) => {
+        match self {
+            Self::Unix(exponent, None) => seconds(*exponent),
+            Self::Unix(exponent, Some(zone)) => {
                 let local = seconds(*exponent)?;
                 let whole = i64::try_from(local.floor()).ok();
                 let offset = whole.and_then(|whole| zone.offset_at(year_of(whole)?, whole));
                 let offset = offset.ok_or_else(|| invalid("a timestamp within the calendar's range"))?;
-                to_milliseconds(&local.subtract(&Rational::from(offset))?).map(Some)
+                local.subtract(&Rational::from(offset))
             }
-            TimeFormat::Ago(exponent) => {
-                let now = Rational::from(i64::try_from(now_ms).unwrap_or(i64::MAX)).divide(&Rational::from(1_000))?;
-                to_milliseconds(&now.subtract(&seconds(*exponent)?)?).map(Some)
-            }
-            TimeFormat::Text(zone) => {
-                let RawValue::Text(text) = &raw_value else { return Err(invalid("an ISO 8601 timestamp")) };
-                to_unix_ms(iso8601::parse(text, zone.as_ref()), "an ISO 8601 timestamp", &raw_value)
+            Self::Ago(exponent) => Decimal::new(now_ms, -3)?.to_rational().subtract(&seconds(*exponent)?),
+            Self::Text(zone) => {
+                let RawValue::Text(text) = raw_value else { return Err(invalid("an ISO 8601 timestamp")) };
+                to_unix_seconds(iso8601::parse(text, zone.as_ref()), "an ISO 8601 timestamp", raw_value)
             }
             // Some devices send all digits of a timestamp as one number.
-            TimeFormat::Written(pattern, zone) => to_unix_ms(
+            Self::Written(pattern, zone) => to_unix_seconds(
                 pattern.read(&raw_value.text()?, zone.as_ref()),
                 "a timestamp in the mapping's format",
-                &raw_value,
+                raw_value,
             ),
         }
     }
@@ -138,13 +204,13 @@ fn joined(parts: &[Operand], scope: Scope<'_>, work: &mut Work<'_>) -> Result<Op
     Ok(Some(RawValue::Text(texts.join(" "))))
 }
 
-fn to_unix_ms(time: Result<i64, TimeParseError>, needed: &'static str, found: &RawValue) -> Result<Option<u64>, Error> {
+fn to_unix_seconds(ms: Result<i64, TimeParseError>, needed: &'static str, found: &RawValue) -> Result<Rational, Error> {
     let invalid = |needed| Error::InvalidValue { needed, found: found.describe() };
-    let time = time.map_err(|reason| match reason {
+    let ms = ms.map_err(|reason| match reason {
         TimeParseError::Malformed => invalid(needed),
         TimeParseError::MissingZone => invalid("a timestamp with a UTC offset (or set \"zone\" in the mapping's time)"),
     })?;
-    u64::try_from(time).map(Some).map_err(|_| invalid("a timestamp after 1970"))
+    Ok(Decimal::new(ms, -3)?.to_rational())
 }
 
 fn zone(members: Members<'_>) -> Result<Option<Zone>, Error> {

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     cefact,
     error::Error,
-    json::{Value, quoted},
+    json::{DocumentValue, quoted},
     mapping::Format,
     meter::{Work, prices},
     model::ValueKind,
@@ -62,7 +62,7 @@ impl RuleUnit {
                 Err(members.invalid("unit", "is only allowed for numbers and positions"))
             }
             None => Ok(record_codes.map_or(Self::Same, Self::Record)),
-            Some(Value::Text(text)) => {
+            Some(DocumentValue::Text(text)) => {
                 let invalid = |error: Error| match from_common_spelling(text).filter(|unit| Unit::parse(unit).is_ok()) {
                     Some(unit) => members.invalid("unit", format!("{error}; did you mean {}?", quoted(&unit))),
                     None => members.invalid("unit", error.to_string()),

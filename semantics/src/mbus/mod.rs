@@ -49,6 +49,7 @@ pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Ve
         unit: Some(unit.to_owned()).filter(|unit| !unit.is_empty()),
         time_ms: now_ms,
         time: time.clone(),
+        is_time_relative: true,
         value: Some(value),
         sum: None,
         update_time: None,

@@ -2,7 +2,7 @@
 use super::schema::{Field, Label, ProtoType, Schema};
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
     limits::DEPTH_MAX,
     meter::{Work, prices},
     number::{Decimal, float32, float64},
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// Returns [`Error::MalformedPayload`] if the payload violates the wire format or the schema, and
 /// [`Error::LimitExceeded`] if it is nested too deeply or takes too many steps. Each message and each defaulted field
 /// is one step.
-pub(crate) fn parse(schema: &Schema, bytes: &[u8], work: &mut Work<'_>) -> Result<Value, Error> {
+pub(crate) fn parse(schema: &Schema, bytes: &[u8], work: &mut Work<'_>) -> Result<DocumentValue, Error> {
     let mut reader = ProtobufReader { schema, bytes, at: 0, end: bytes.len() };
     reader.message(schema.root, 0, work)
 }
@@ -36,7 +36,7 @@ enum WireValue {
 }
 
 impl ProtobufReader<'_> {
-    fn message(&mut self, message: usize, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
+    fn message(&mut self, message: usize, depth: usize, work: &mut Work<'_>) -> Result<DocumentValue, Error> {
         if depth >= DEPTH_MAX {
             return Err(Error::limit("nested values", DEPTH_MAX));
         }
@@ -68,14 +68,14 @@ impl ProtobufReader<'_> {
                 members.insert(field.name.clone(), value);
             }
         }
-        Ok(Value::Object(members))
+        Ok(DocumentValue::Object(members))
     }
 
     fn field(
         &mut self,
         field: &Field,
         wire: WireValue,
-        members: &mut BTreeMap<String, Value>,
+        members: &mut BTreeMap<String, DocumentValue>,
         depth: usize,
         work: &mut Work<'_>,
     ) -> Result<(), Error> {
@@ -100,16 +100,16 @@ impl ProtobufReader<'_> {
                     }
                     wire => found.push(self.value(field.kind, wire, depth, work)?),
                 }
-                match members.entry(field.name.clone()).or_insert_with(|| Value::Array(Vec::new())) {
-                    Value::Array(list) => list.extend(found),
+                match members.entry(field.name.clone()).or_insert_with(|| DocumentValue::Array(Vec::new())) {
+                    DocumentValue::Array(list) => list.extend(found),
                     _ => return Err(Error::NoValue),
                 }
             }
             Label::Map(key) => {
                 let WireValue::Length(end) = wire else { return Err(Error::NoValue) };
                 let (name, value) = self.entry(key, field.kind, end, depth, work)?;
-                match members.entry(field.name.clone()).or_insert_with(|| Value::Object(BTreeMap::new())) {
-                    Value::Object(map) => map.insert(name, value),
+                match members.entry(field.name.clone()).or_insert_with(|| DocumentValue::Object(BTreeMap::new())) {
+                    DocumentValue::Object(map) => map.insert(name, value),
                     _ => return Err(Error::NoValue),
                 };
             }
@@ -125,7 +125,7 @@ impl ProtobufReader<'_> {
         end: usize,
         depth: usize,
         work: &mut Work<'_>,
-    ) -> Result<(String, Value), Error> {
+    ) -> Result<(String, DocumentValue), Error> {
         let outer = std::mem::replace(&mut self.end, end);
         let (mut name, mut value) = (None, None);
         while self.at < end {
@@ -140,45 +140,55 @@ impl ProtobufReader<'_> {
         self.end = outer;
         let name = name.or_else(|| self.default_for_type(key_kind)).ok_or(Error::NoValue)?;
         let name = match name {
-            Value::Text(text) => text,
-            Value::Number(number) => number.to_string(),
-            Value::Bool(flag) => flag.to_string(),
+            DocumentValue::Text(text) => text,
+            DocumentValue::Number(number) => number.to_string(),
+            DocumentValue::Bool(flag) => flag.to_string(),
             _ => return Err(Error::NoValue),
         };
-        Ok((name, value.or_else(|| self.default_for_type(value_kind)).unwrap_or(Value::Null)))
+        Ok((name, value.or_else(|| self.default_for_type(value_kind)).unwrap_or(DocumentValue::Null)))
     }
 
-    fn value(&mut self, kind: ProtoType, wire: WireValue, depth: usize, work: &mut Work<'_>) -> Result<Value, Error> {
+    fn value(
+        &mut self,
+        kind: ProtoType,
+        wire: WireValue,
+        depth: usize,
+        work: &mut Work<'_>,
+    ) -> Result<DocumentValue, Error> {
         let signed = |number: u64| i64::from_ne_bytes(number.to_ne_bytes());
         // 32-bit types are truncated, as the specification requires.
         let low = |number: u64| u32::try_from(number & u64::from(u32::MAX)).unwrap_or_default();
         let low_signed = |number: u64| i64::from(i32::from_ne_bytes(low(number).to_ne_bytes()));
         let zigzag = |number: u64| signed(number >> 1) ^ signed(number & 1).wrapping_neg();
-        let float = |number: Option<Decimal>| number.map_or(Value::Null, Value::Number);
+        let float = |number: Option<Decimal>| number.map_or(DocumentValue::Null, DocumentValue::Number);
         Ok(match (kind, wire) {
             (ProtoType::Int32 | ProtoType::Sfixed32, WireValue::Number(number)) => {
-                Value::Number(low_signed(number).into())
+                DocumentValue::Number(low_signed(number).into())
             }
-            (ProtoType::Int64 | ProtoType::Sfixed64, WireValue::Number(number)) => Value::Number(signed(number).into()),
+            (ProtoType::Int64 | ProtoType::Sfixed64, WireValue::Number(number)) => {
+                DocumentValue::Number(signed(number).into())
+            }
             (ProtoType::Uint32 | ProtoType::Fixed32, WireValue::Number(number)) => {
-                Value::Number(u64::from(low(number)).into())
+                DocumentValue::Number(u64::from(low(number)).into())
             }
-            (ProtoType::Uint64 | ProtoType::Fixed64, WireValue::Number(number)) => Value::Number(number.into()),
-            (ProtoType::Sint32, WireValue::Number(number)) => Value::Number(zigzag(u64::from(low(number))).into()),
-            (ProtoType::Sint64, WireValue::Number(number)) => Value::Number(zigzag(number).into()),
-            (ProtoType::Bool, WireValue::Number(number)) => Value::Bool(number != 0),
+            (ProtoType::Uint64 | ProtoType::Fixed64, WireValue::Number(number)) => DocumentValue::Number(number.into()),
+            (ProtoType::Sint32, WireValue::Number(number)) => {
+                DocumentValue::Number(zigzag(u64::from(low(number))).into())
+            }
+            (ProtoType::Sint64, WireValue::Number(number)) => DocumentValue::Number(zigzag(number).into()),
+            (ProtoType::Bool, WireValue::Number(number)) => DocumentValue::Bool(number != 0),
             (ProtoType::Float, WireValue::Number(number)) => float(float32(low(number))?),
             (ProtoType::Double, WireValue::Number(number)) => float(float64(number)?),
             (ProtoType::Enum(position), WireValue::Number(number)) => {
                 let number = i32::from_ne_bytes(low(number).to_ne_bytes());
                 let name = self.schema.enums.get(position).and_then(|names| names.get(&number));
-                name.map_or_else(|| Value::Number(number.into()), |name| Value::Text(name.clone()))
+                name.map_or_else(|| DocumentValue::Number(number.into()), |name| DocumentValue::Text(name.clone()))
             }
             (ProtoType::Text, WireValue::Length(end)) => {
                 let text = std::str::from_utf8(self.take_until(end)).map_err(|_| Error::NoValue)?.to_owned();
-                Value::Text(text)
+                DocumentValue::Text(text)
             }
-            (ProtoType::Bytes, WireValue::Length(end)) => Value::Bytes(self.take_until(end).to_vec()),
+            (ProtoType::Bytes, WireValue::Length(end)) => DocumentValue::Bytes(self.take_until(end).to_vec()),
             (ProtoType::Message(message), WireValue::Length(end)) => {
                 let outer = std::mem::replace(&mut self.end, end);
                 let value = self.message(message, depth.saturating_add(1), work)?;
@@ -190,26 +200,26 @@ impl ProtobufReader<'_> {
     }
 
     /// Returns the value of a missing field, if it has a default.
-    fn default(&self, field: &Field) -> Option<Value> {
+    fn default(&self, field: &Field) -> Option<DocumentValue> {
         match field.label {
             Label::Implicit => self.default_for_type(field.kind),
-            Label::Repeated => Some(Value::Array(Vec::new())),
-            Label::Map(_) => Some(Value::Object(BTreeMap::new())),
+            Label::Repeated => Some(DocumentValue::Array(Vec::new())),
+            Label::Map(_) => Some(DocumentValue::Object(BTreeMap::new())),
             Label::Optional => None,
         }
     }
 
-    fn default_for_type(&self, kind: ProtoType) -> Option<Value> {
+    fn default_for_type(&self, kind: ProtoType) -> Option<DocumentValue> {
         match kind {
-            ProtoType::Text => Some(Value::Text(String::new())),
-            ProtoType::Bytes => Some(Value::Bytes(Vec::new())),
-            ProtoType::Bool => Some(Value::Bool(false)),
+            ProtoType::Text => Some(DocumentValue::Text(String::new())),
+            ProtoType::Bytes => Some(DocumentValue::Bytes(Vec::new())),
+            ProtoType::Bool => Some(DocumentValue::Bool(false)),
             ProtoType::Message(_) => None,
             ProtoType::Enum(position) => {
                 let name = self.schema.enums.get(position).and_then(|names| names.get(&0));
-                Some(name.map_or_else(|| Value::Number(0.into()), |name| Value::Text(name.clone())))
+                Some(name.map_or_else(|| DocumentValue::Number(0.into()), |name| DocumentValue::Text(name.clone())))
             }
-            _ => Some(Value::Number(0.into())),
+            _ => Some(DocumentValue::Number(0.into())),
         }
     }
 

@@ -2,7 +2,7 @@
 use crate::{
     base64,
     error::Error,
-    json::Value,
+    json::DocumentValue,
     meter::{self, Meter, prices},
     number::{Decimal, Rational, Rounding},
 };
@@ -19,6 +19,8 @@ pub struct Record {
     pub time_ms: u64,
     /// The exact time in Unix seconds.
     pub time: Decimal,
+    /// Whether the time was derived from the current time, because the record has no absolute time.
+    pub is_time_relative: bool,
     /// The value. It is `None` if the record has only a sum.
     pub value: Option<Measurement>,
     /// The sum of the value over time.
@@ -26,7 +28,7 @@ pub struct Record {
     /// The maximum time until the next update, in seconds.
     pub update_time: Option<Decimal>,
     /// The fields that RFC 8428 does not define.
-    pub other: BTreeMap<String, Value>,
+    pub other: BTreeMap<String, DocumentValue>,
 }
 
 /// The value of a record.
@@ -90,10 +92,10 @@ struct BaseFields {
 /// Returns an error if the meter is exhausted. Returns [`Error::MalformedPayload`], with the index of the record as its
 /// offset, if a field has the wrong type, a name is invalid, a record has several values, the version is unknown or
 /// changes, or a must-understand field is unknown.
-pub fn resolve(pack: &Value, now_ms: u64, meter: &mut dyn Meter) -> Result<Vec<Record>, Error> {
+pub fn resolve(pack: &DocumentValue, now_ms: u64, meter: &mut dyn Meter) -> Result<Vec<Record>, Error> {
     let mut base = BaseFields::default();
     let mut resolved = Vec::new();
-    if let Some(elements) = pack.get("e").and_then(Value::as_array) {
+    if let Some(elements) = pack.get("e").and_then(DocumentValue::as_array) {
         return resolve_legacy(pack, elements, &mut base, now_ms, meter);
     }
     let records = pack.as_array().ok_or(Error::payload(0, "pack must be an array"))?;
@@ -107,8 +109,8 @@ pub fn resolve(pack: &Value, now_ms: u64, meter: &mut dyn Meter) -> Result<Vec<R
 /// Resolves the legacy format of LwM2M 1.0 (Core, section 6.4.4) and of SenML drafts. It is an object with base fields
 /// and a record array `e`, and it uses different names for values.
 fn resolve_legacy(
-    pack: &Value,
-    elements: &[Value],
+    pack: &DocumentValue,
+    elements: &[DocumentValue],
     base: &mut BaseFields,
     now_ms: u64,
     meter: &mut dyn Meter,
@@ -153,7 +155,7 @@ impl From<Error> for RecordError {
 }
 
 fn resolve_record(
-    fields: &BTreeMap<String, Value>,
+    fields: &BTreeMap<String, DocumentValue>,
     base: &mut BaseFields,
     now_ms: u64,
     meter: &mut dyn Meter,
@@ -193,12 +195,14 @@ fn resolve_record(
     meter.spend(prices::SCAN_BYTE.saturating_mul(u64::try_from(base.name.len()).unwrap_or(u64::MAX)))?;
     let name = format!("{}{}", base.name, text(&known, "n")?.unwrap_or_default());
     check_name(&name)?;
-    let time = time(add_optional(number(&known, "t")?, base.time.clone(), meter)?, now_ms, meter)?;
+    let written = add_optional(number(&known, "t")?, base.time.clone(), meter)?;
+    let time = time(&written, now_ms, meter)?;
     Ok(Some(Record {
         name,
         unit: text(&known, "u")?.map(str::to_owned).or_else(|| base.unit.clone()),
         time_ms: milliseconds(&time)?,
         time,
+        is_time_relative: is_relative(&written),
         value,
         sum,
         update_time: number(&known, "ut")?,
@@ -206,7 +210,7 @@ fn resolve_record(
     }))
 }
 
-fn update_base(known: &BTreeMap<&str, &Value>, base: &mut BaseFields) -> Result<(), RecordError> {
+fn update_base(known: &BTreeMap<&str, &DocumentValue>, base: &mut BaseFields) -> Result<(), RecordError> {
     if let Some(version) = number(known, "bver")? {
         let version = version.to_i32().map(i64::from);
         let is_known = |version: &i64| (1..=VERSION).contains(version) || *version == VERSION_WITH_MORE_UNITS;
@@ -231,7 +235,7 @@ fn update_base(known: &BTreeMap<&str, &Value>, base: &mut BaseFields) -> Result<
 }
 
 fn measurement(
-    known: &BTreeMap<&str, &Value>,
+    known: &BTreeMap<&str, &DocumentValue>,
     base: &BaseFields,
     meter: &mut dyn Meter,
 ) -> Result<Option<Measurement>, RecordError> {
@@ -251,8 +255,8 @@ fn measurement(
     }
     if let Some(value) = known.get("vd") {
         let data = match value {
-            Value::Bytes(bytes) => Some(bytes.clone()),
-            Value::Text(text) => base64::decode(text),
+            DocumentValue::Bytes(bytes) => Some(bytes.clone()),
+            DocumentValue::Text(text) => base64::decode(text),
             _ => None,
         };
         found.push(Measurement::Data(
@@ -265,15 +269,15 @@ fn measurement(
     Ok(found.pop())
 }
 
-fn number(known: &BTreeMap<&str, &Value>, field: &str) -> Result<Option<Decimal>, RecordError> {
+fn number(known: &BTreeMap<&str, &DocumentValue>, field: &str) -> Result<Option<Decimal>, RecordError> {
     match known.get(field) {
         None => Ok(None),
-        Some(Value::Number(number)) => Ok(Some(number.clone())),
+        Some(DocumentValue::Number(number)) => Ok(Some(number.clone())),
         Some(_) => Err(RecordError::Reason("numeric field has the wrong type")),
     }
 }
 
-fn text<'a>(known: &BTreeMap<&str, &'a Value>, field: &str) -> Result<Option<&'a str>, RecordError> {
+fn text<'a>(known: &BTreeMap<&str, &'a DocumentValue>, field: &str) -> Result<Option<&'a str>, RecordError> {
     match known.get(field) {
         None => Ok(None),
         Some(value) => value.as_text().map(Some).ok_or(RecordError::Reason("string field has the wrong type")),
@@ -291,15 +295,16 @@ fn add_optional(left: Option<Decimal>, right: Option<Decimal>, meter: &mut dyn M
     }
 }
 
-fn time(time: Decimal, now_ms: u64, meter: &mut dyn Meter) -> Result<Decimal, Error> {
+fn is_relative(time: &Decimal) -> bool {
+    *time < Decimal::from(RELATIVE_BELOW)
+}
+
+fn time(time: &Decimal, now_ms: u64, meter: &mut dyn Meter) -> Result<Decimal, Error> {
     meter::number(meter, time.bits())?;
     if time.bits() > TIME_BITS_MAX {
         return Err(Error::payload(0, "time has too many digits"));
     }
-    if time >= Decimal::from(RELATIVE_BELOW) {
-        return Ok(time);
-    }
-    Decimal::new(now_ms, -3)?.add(&time)
+    if is_relative(time) { Decimal::new(now_ms, -3)?.add(time) } else { Ok(time.clone()) }
 }
 
 /// Validates a name against RFC 8428, section 4.5.1. A leading slash is also allowed, because LwM2M 1.1 paths such as

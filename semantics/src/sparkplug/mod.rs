@@ -12,7 +12,8 @@ mod array;
 
 use crate::{
     error::Error,
-    json::Value,
+    json::DocumentValue,
+    mapping::Timestamp,
     meter::{Work, prices},
     number::Decimal,
     protobuf::{self, Schema},
@@ -56,7 +57,7 @@ const GOOD_QUALITY: RangeInclusive<i32> = 192..=255;
 /// The property that holds the zero-based index of an array element.
 const INDEX: &str = "index";
 
-type Properties = BTreeMap<String, Value>;
+type Properties = BTreeMap<String, DocumentValue>;
 
 /// Decodes the metrics of a payload. `now_ms` is used if neither the metric nor the payload has a timestamp.
 ///
@@ -65,45 +66,49 @@ type Properties = BTreeMap<String, Value>;
 pub(crate) fn parse(bytes: &[u8], now_ms: u64, work: &mut Work<'_>) -> Result<Vec<Record>, Error> {
     let schema = SCHEMA.as_ref().map_err(|_| Error::NoValue)?;
     let payload = protobuf::parse(schema, bytes, work)?;
-    let time = number(&payload, "timestamp").unwrap_or(now_ms);
+    let time = timestamp(&payload).unwrap_or(Timestamp { ms: now_ms, is_relative: true });
     let mut records = Vec::new();
     collect(&payload, "", time, &mut records, work)?;
     Ok(records)
 }
 
+fn timestamp(message: &DocumentValue) -> Option<Timestamp> {
+    number(message, "timestamp").map(|ms| Timestamp { ms, is_relative: false })
+}
+
 /// Collects the metrics of a payload or template, which inherit its name prefix and time. The Protocol Buffers decoder
 /// bounds the recursion depth.
 fn collect(
-    parent: &Value,
+    parent: &DocumentValue,
     prefix: &str,
-    time: u64,
+    time: Timestamp,
     records: &mut Vec<Record>,
     work: &mut Work<'_>,
 ) -> Result<(), Error> {
-    for metric in parent.get("metrics").and_then(Value::as_array).unwrap_or_default() {
+    for metric in parent.get("metrics").and_then(DocumentValue::as_array).unwrap_or_default() {
         work.number(64)?;
         work.spend(prices::PARSE_BYTE, prefix.len())?;
-        if metric.get("is_null").and_then(Value::as_bool) == Some(true) {
+        if metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
             continue;
         }
-        let name = match (metric.get("name").and_then(Value::as_text), number(metric, "alias")) {
+        let name = match (metric.get("name").and_then(DocumentValue::as_text), number(metric, "alias")) {
             (Some(name), _) => format!("{prefix}{name}"),
             (None, Some(alias)) => format!("{prefix}@{alias}"),
             (None, None) => continue,
         };
         let (properties, size) = properties(metric, work)?;
-        let quality = properties.get("Quality").and_then(Value::as_number);
+        let quality = properties.get("Quality").and_then(DocumentValue::as_number);
         if quality.is_some_and(|code| !code.to_i32().is_some_and(|code| GOOD_QUALITY.contains(&code))) {
             continue;
         }
-        let time = number(metric, "timestamp").unwrap_or(time);
+        let time = timestamp(metric).unwrap_or(time);
         if let Some(table) = metric.get("dataset_value") {
             rows(table, &name, time, records, work)?;
             continue;
         }
         match metric.get("template_value") {
             // A template definition describes a type and carries no values.
-            Some(template) if template.get("is_definition").and_then(Value::as_bool) == Some(true) => {}
+            Some(template) if template.get("is_definition").and_then(DocumentValue::as_bool) == Some(true) => {}
             Some(template) => collect(template, &format!("{name}/"), time, records, work)?,
             None => {
                 let kind = number(metric, "datatype").unwrap_or(0);
@@ -138,7 +143,7 @@ fn push_expanded(
         work.spend(prices::MESSAGE, metric_record.other.len().saturating_add(1))?;
         work.spend(prices::PARSE_BYTE, metric_record.name.len().saturating_add(size))?;
         let mut element = Record { value, ..metric_record.clone() };
-        element.other.insert(INDEX.to_owned(), Value::Number(Decimal::from(index)));
+        element.other.insert(INDEX.to_owned(), DocumentValue::Number(Decimal::from(index)));
         records.push(element);
     }
     Ok(())
@@ -146,16 +151,16 @@ fn push_expanded(
 
 /// Returns a metric's properties and the total length of their strings. The last duplicate key wins, because a gateway
 /// puts the birth certificate's properties first.
-fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize), Error> {
+fn properties(metric: &DocumentValue, work: &mut Work<'_>) -> Result<(Properties, usize), Error> {
     let list = |name| metric.get("properties").and_then(|set| set.get(name)?.as_array()).unwrap_or_default();
     let (mut properties, mut size) = (Properties::new(), 0usize);
-    for (key, property) in list("keys").iter().filter_map(Value::as_text).zip(list("values")) {
+    for (key, property) in list("keys").iter().filter_map(DocumentValue::as_text).zip(list("values")) {
         work.number(64)?;
         let value = match value(property, number(property, "type").unwrap_or(0)) {
-            Some(Measurement::Number(number)) => Value::Number(number),
-            Some(Measurement::Bool(flag)) => Value::Bool(flag),
-            Some(Measurement::Text(text)) => Value::Text(text),
-            _ => Value::Null,
+            Some(Measurement::Number(number)) => DocumentValue::Number(number),
+            Some(Measurement::Bool(flag)) => DocumentValue::Bool(flag),
+            Some(Measurement::Text(text)) => DocumentValue::Text(text),
+            _ => DocumentValue::Null,
         };
         size = size.saturating_add(key.len()).saturating_add(value.as_text().map_or(0, str::len));
         properties.insert(key.to_owned(), value);
@@ -164,11 +169,17 @@ fn properties(metric: &Value, work: &mut Work<'_>) -> Result<(Properties, usize)
 }
 
 /// Collects the values of a data set, row by row.
-fn rows(table: &Value, name: &str, time: u64, records: &mut Vec<Record>, work: &mut Work<'_>) -> Result<(), Error> {
-    let list = |name: &str| table.get(name).and_then(Value::as_array).unwrap_or_default();
+fn rows(
+    table: &DocumentValue,
+    name: &str,
+    time: Timestamp,
+    records: &mut Vec<Record>,
+    work: &mut Work<'_>,
+) -> Result<(), Error> {
+    let list = |name: &str| table.get(name).and_then(DocumentValue::as_array).unwrap_or_default();
     let (columns, types) = (list("columns"), list("types"));
     for row in list("rows") {
-        let elements = row.get("elements").and_then(Value::as_array).unwrap_or_default();
+        let elements = row.get("elements").and_then(DocumentValue::as_array).unwrap_or_default();
         for ((element, column), kind) in elements.iter().zip(columns).zip(types) {
             work.number(64)?;
             let column = column.as_text().unwrap_or_default();
@@ -182,12 +193,13 @@ fn rows(table: &Value, name: &str, time: u64, records: &mut Vec<Record>, work: &
 }
 
 /// Builds a record, or returns `None` if the metric has no value.
-fn record(value: Option<Measurement>, unit: Option<String>, name: String, time_ms: u64) -> Option<Record> {
+fn record(value: Option<Measurement>, unit: Option<String>, name: String, time: Timestamp) -> Option<Record> {
     Some(Record {
         name,
         unit,
-        time_ms,
-        time: Decimal::new(time_ms, -3).ok()?,
+        time_ms: time.ms,
+        time: Decimal::new(time.ms, -3).ok()?,
+        is_time_relative: time.is_relative,
         value: Some(value?),
         sum: None,
         update_time: None,
@@ -196,7 +208,7 @@ fn record(value: Option<Measurement>, unit: Option<String>, name: String, time_m
 }
 
 /// Decodes the value of a metric, property or data set cell with the data type `kind`.
-fn value(metric: &Value, kind: u64) -> Option<Measurement> {
+fn value(metric: &DocumentValue, kind: u64) -> Option<Measurement> {
     if let Some(raw) = number(metric, "int_value").or_else(|| number(metric, "long_value")) {
         // Types 1 to 4 are Int8 to Int64, and 5 to 8 are UInt8 to UInt64. Other types use the full field.
         let (signed, bits) = match kind {
@@ -210,15 +222,15 @@ fn value(metric: &Value, kind: u64) -> Option<Measurement> {
     }
     let found = ["float_value", "double_value", "boolean_value", "string_value", "bytes_value"];
     match found.iter().find_map(|name| metric.get(name))? {
-        Value::Number(number) => Some(Measurement::Number(number.clone())),
-        Value::Bool(flag) => Some(Measurement::Bool(*flag)),
-        Value::Text(text) => Some(Measurement::Text(text.clone())),
-        Value::Bytes(bytes) => Some(Measurement::Data(bytes.clone())),
+        DocumentValue::Number(number) => Some(Measurement::Number(number.clone())),
+        DocumentValue::Bool(flag) => Some(Measurement::Bool(*flag)),
+        DocumentValue::Text(text) => Some(Measurement::Text(text.clone())),
+        DocumentValue::Bytes(bytes) => Some(Measurement::Data(bytes.clone())),
         _ => None,
     }
 }
 
-fn unit(metric: &Value) -> Option<String> {
+fn unit(metric: &DocumentValue) -> Option<String> {
     let properties = metric.get("properties")?;
     let keys = properties.get("keys")?.as_array()?;
     let position = keys.iter().position(|key| key.as_text().is_some_and(|key| UNITS.contains(&key)))?;
@@ -227,7 +239,7 @@ fn unit(metric: &Value) -> Option<String> {
 }
 
 /// Returns an unsigned integer field. Decoded integers always have an exponent of zero.
-fn number(value: &Value, name: &str) -> Option<u64> {
+fn number(value: &DocumentValue, name: &str) -> Option<u64> {
     let number = value.get(name)?.as_number().filter(|number| number.exponent() == 0)?;
     u64::try_from(number.number()).ok()
 }

@@ -14,7 +14,7 @@ mod reader;
 
 pub(crate) use reader::parse;
 
-use crate::json::Value;
+use crate::json::DocumentValue;
 use std::collections::BTreeMap;
 
 /// A parsed XML element.
@@ -40,29 +40,29 @@ impl Element {
     }
 
     /// Converts this root element to the value tree of its document.
-    pub(crate) fn into_document(self) -> Value {
-        Value::Object(BTreeMap::from([(self.name.clone(), self.into_value())]))
+    pub(crate) fn into_document(self) -> DocumentValue {
+        DocumentValue::Object(BTreeMap::from([(self.name.clone(), self.into_value())]))
     }
 
-    fn into_value(self) -> Value {
+    fn into_value(self) -> DocumentValue {
         if self.attributes.is_empty() && self.children.is_empty() {
-            return Value::Text(self.text);
+            return DocumentValue::Text(self.text);
         }
         let mut members = BTreeMap::new();
         for (name, value) in self.attributes {
-            members.insert(format!("@{name}"), Value::Text(value));
+            members.insert(format!("@{name}"), DocumentValue::Text(value));
         }
         if !self.text.is_empty() {
-            members.insert("#text".to_owned(), Value::Text(self.text));
+            members.insert("#text".to_owned(), DocumentValue::Text(self.text));
         }
-        let mut children: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+        let mut children: BTreeMap<String, Vec<DocumentValue>> = BTreeMap::new();
         for child in self.children {
             children.entry(child.name.clone()).or_default().push(child.into_value());
         }
         members.extend(children.into_iter().map(|(name, mut values)| match values.len() {
             1 => (name, values.remove(0)),
-            _ => (name, Value::Array(values)),
+            _ => (name, DocumentValue::Array(values)),
         }));
-        Value::Object(members)
+        DocumentValue::Object(members)
     }
 }

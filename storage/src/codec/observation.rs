@@ -20,6 +20,7 @@
 //! 32 bytes    number, two's complement
 //! 1 byte      exponent, two's complement
 //! be8         time, Unix milliseconds
+//! 1 byte      time source: 0 payload, 1 message, 2 fallback
 //! be2         unit length n
 //! n bytes     unit
 //! remainder   string or bytes
@@ -35,7 +36,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 /// The log index that encodes the absence of a log.
 const NO_LOG: u32 = u32::MAX;
 /// The size of a record without its unit and data.
-const FIXED_BYTES: usize = 1 + 4 + 4 + 4 * 32 + 1 + 32 + 1 + 8 + 2;
+const FIXED_BYTES: usize = 1 + 4 + 4 + 4 * 32 + 1 + 32 + 1 + 8 + 1 + 2;
 
 /// A value by which observations are indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,6 +110,7 @@ pub(crate) fn encode_observation(record: &ObservationRecord) -> Result<Vec<u8>, 
     bytes.extend_from_slice(&record.number.to_be_bytes::<32>());
     bytes.extend_from_slice(&record.exponent.to_be_bytes());
     bytes.extend_from_slice(&record.time_ms.to_be_bytes());
+    bytes.push(record.time_source);
     bytes.extend_from_slice(&unit_bytes.to_be_bytes());
     bytes.extend_from_slice(record.unit.as_bytes());
     bytes.extend_from_slice(&record.data);
@@ -127,6 +129,7 @@ pub(crate) fn decode_observation(bytes: &[u8]) -> Result<ObservationRecord, Stor
     let number = U256::from_be_bytes(cursor.array::<32>()?);
     let exponent = i8::from_be_bytes(cursor.array()?);
     let time_ms = cursor.u64()?;
+    let time_source = cursor.u8()?;
     let unit_bytes = u16::from_be_bytes(cursor.array()?);
     let unit = String::from_utf8(cursor.take(usize::from(unit_bytes))?.to_vec());
     let unit = unit.map_err(|_| cursor.corrupt("the unit is not valid UTF-8".into()))?;
@@ -142,6 +145,7 @@ pub(crate) fn decode_observation(bytes: &[u8]) -> Result<ObservationRecord, Stor
         number,
         exponent,
         time_ms,
+        time_source,
         unit,
         data: Bytes::copy_from_slice(cursor.rest()),
     })
@@ -165,6 +169,7 @@ mod tests {
             number: U256::MAX,
             exponent: -2,
             time_ms: 0x0102,
+            time_source: 2,
             unit: "Cel".into(),
             data: Bytes::from_static(&[7, 8]),
         }
@@ -173,7 +178,7 @@ mod tests {
     #[test]
     fn observations_match_golden_bytes() {
         let words: String = ["a1", "a2", "a3", "a4"].map(|byte| byte.repeat(32)).concat();
-        let golden = format!("010000000200000005{words}00{}fe0000000000000102000343656c0708", "ff".repeat(32));
+        let golden = format!("010000000200000005{words}00{}fe000000000000010202000343656c0708", "ff".repeat(32));
         let bytes = encode_observation(&record()).unwrap();
         assert_eq!(hex::encode(&bytes), golden);
         assert_eq!(decode_observation(&bytes).unwrap(), record());

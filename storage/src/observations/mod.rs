@@ -73,6 +73,8 @@ pub struct ObservationRecord {
     pub exponent: i8,
     /// The time of the observation, in Unix milliseconds.
     pub time_ms: u64,
+    /// The origin of the time: 0 payload, 1 message, 2 fallback.
+    pub time_source: u8,
     /// The unit, as a UCUM code.
     pub unit: String,
     /// The string or bytes value.

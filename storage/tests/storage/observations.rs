@@ -21,6 +21,7 @@ fn record(subject: u8, source: u8, property: u8) -> ObservationRecord {
         number: U256::from(subject),
         exponent: 0,
         time_ms: 5,
+        time_source: 0,
         unit: "Cel".into(),
         data: Bytes::new(),
     }

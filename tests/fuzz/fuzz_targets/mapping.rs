@@ -4,13 +4,13 @@
 #![no_main]
 use alloy_primitives::B256;
 use libfuzzer_sys::fuzz_target;
-use pervade_semantics::{Format, Mapping, Model, WorkCounter};
+use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter};
 use std::sync::LazyLock;
 
 /// An arbitrary current time.
 const NOW_MS: u64 = 1_700_000_000_000;
 
-static MODELS: LazyLock<Vec<Model>> = LazyLock::new(|| {
+static MODELS: LazyLock<Vec<SemanticModel>> = LazyLock::new(|| {
     let documents: [&[u8]; 8] = [
         br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2}]}"#,
         include_bytes!("../../../contracts/models/lwm2m/model.json"),
@@ -21,7 +21,7 @@ static MODELS: LazyLock<Vec<Model>> = LazyLock::new(|| {
         include_bytes!("../../../contracts/models/position/model.json"),
         include_bytes!("../../../contracts/models/water-meter/model.json"),
     ];
-    documents.into_iter().map(|document| Model::parse(document).expect("the model is valid")).collect()
+    documents.into_iter().map(|document| SemanticModel::parse(document).expect("the model is valid")).collect()
 });
 
 fuzz_target!(|bytes: &[u8]| {

@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use libfuzzer_sys::fuzz_target;
 use pervade_semantics::{
-    Format, Mapping, Model, WorkCounter, canonical, cbor, epcis, json, jsonpath::Query, limits::DEPTH_MAX,
+    Format, Mapping, SemanticModel, WorkCounter, canonical, cbor, epcis, json, jsonpath::Query, limits::DEPTH_MAX,
     number::Decimal, senml, ucum::Unit,
 };
 use std::sync::LazyLock;
@@ -14,7 +14,7 @@ const NOW_MS: u64 = 1_700_000_000_000;
 /// Mappings for the formats whose parsers are reachable only through a mapping.
 static MAPPINGS: LazyLock<Vec<Mapping>> = LazyLock::new(|| {
     let model = br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel"},{"iri":"urn:p","kind":"Position","unit":"deg"}]}"#;
-    let model = Model::parse(model).expect("the model is valid");
+    let model = SemanticModel::parse(model).expect("the model is valid");
     let rules = |value: &str| format!(r#"{{"observations":[{{"property":"urn:t","value":"{value}"}}]}}"#);
     let compile = |(format, program): (Format, String)| {
         Mapping::compile(&model, format, program.as_bytes()).expect("the mapping is valid")

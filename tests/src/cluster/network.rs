@@ -381,6 +381,7 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         gas_limit: 200_000_000,
         balance_ether: 10_000,
         public_accounts: true,
+        closed: false,
         hosts,
         port,
         http_port: 0,

@@ -12,8 +12,13 @@ use crate::components::{
 };
 use alloy_primitives::{Address, Bytes, TxKind, U256, address, hex, keccak256};
 use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
 use eyre::{Context, OptionExt};
-use pervade_chainspec::{PrecompileActivations, ValidatorConfig, params::TRANSACTION_GAS_MAX};
+use pervade_chainspec::{
+    PrecompileActivations, ValidatorConfig,
+    params::{THINGS_ADDRESS, TRANSACTION_GAS_MAX},
+};
+use pervade_contracts::IThings;
 use pervade_storage::{AccountChange, AccountState, StateChanges, StateReader, StorageOptions, Transaction};
 use std::path::Path;
 
@@ -28,6 +33,10 @@ const EMPTY_ACCOUNT: Address = address!("00000000000000000000000000000000000077f
 /// Bytecode that takes the calldata `target 32, (length 32, bytes)*`, calls the target with each byte string, and logs
 /// the total gas of the calls.
 const CALLER_CODE: &str = "5f3560205f5b3682106013575f5260205fa0005b8135916020019180835f375a5f5f835f5f895af16032573d5f5f3e3d5ffd5b5a9003909101910190600556";
+/// The part of [`CALLER_CODE`] that reverts unless the call succeeded.
+const REQUIRE_SUCCESS: &str = "6032573d5f5f3e3d5ffd";
+/// Bytecode of the same length that continues in either case.
+const IGNORE_FAILURE: &str = "50603256000000000000";
 /// Bytecode for one step of the random number generator that selects slots (the constants of Knuth's MMIX).
 const RANDOM: &str = "675851f42d4c957f2d026714057b7ef767814f01";
 
@@ -147,6 +156,18 @@ impl GasBench {
         Ok(contract)
     }
 
+    /// Funds the calling contract's balance in the Things precompile, from which the deposits of triggers are taken.
+    pub(super) fn fund_caller(&mut self) -> eyre::Result<()> {
+        let input = Bytes::from(IThings::fundCall { account: self.caller }.abi_encode());
+        let funding = |_| {
+            let transaction = self.signer.sign(TxKind::Call(THINGS_ADDRESS), u64::MAX, 100_000, input.clone())?;
+            Ok((transaction, self.signer.address))
+        };
+        let fundings = (0..4).map(funding).collect::<eyre::Result<_>>()?;
+        self.chain.storage.commit(self.chain.propose(fundings)?)?;
+        Ok(())
+    }
+
     /// Reads all accounts and slots once to warm the cache.
     fn warm(&self) -> eyre::Result<()> {
         let view = self.chain.storage.latest_view();
@@ -179,6 +200,11 @@ impl GasBench {
         let looper = self.looper;
         let measured = self.block(looper, inputs, Repeat::KeepFastest, |gas, _| gas)?;
         Ok(if kind == StorageLoop::Load { measured.read_only() } else { measured })
+    }
+
+    /// Deploys a calling contract whose calls may revert.
+    pub(super) fn deploy_tolerant_caller(&mut self) -> eyre::Result<Address> {
+        self.deploy(&hex::decode(CALLER_CODE.replace(REQUIRE_SUCCESS, IGNORE_FAILURE))?)
     }
 
     /// Makes the calls, `per_transaction` in each transaction, and returns their cost without the call overhead.

@@ -2,6 +2,7 @@
 use super::{
     GasCase,
     bench_chain::{GasBench, StorageLoop},
+    things::FEE_MAX,
 };
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
@@ -66,6 +67,14 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
             cases.push(
                 case("things.thingOf", "instance, 16 KB of braces", StorageLoop::Load)
                     .calls(16, things[..64].iter().map(describe)),
+            );
+            // A trigger that ignores a message takes a step without any storage access, which is the cheapest in gas.
+            let trigger = IThings::Trigger::new(IThings::TriggerKind::Published, [1; 4], 100_000, FEE_MAX);
+            let trigger = IThings::Trigger { thing: fleet, subject: fleet, ..trigger };
+            cases.push(
+                case("things.publishBatch", "256 messages, 32 triggers", StorageLoop::Load)
+                    .before(vec![encoded(&IThings::createTriggerCall { trigger }); 32])
+                    .calls(1, things.chunks(batch).map(publish)),
             );
         }
     }

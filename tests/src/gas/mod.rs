@@ -18,6 +18,7 @@ mod semantics;
 mod size;
 mod solidity;
 mod things;
+mod triggers;
 
 use crate::{journey::worst_case, load::table};
 use alloy_primitives::{Address, Bytes};
@@ -38,7 +39,7 @@ pub struct GasOptions {
     /// Number of rows in the large table and of entries in the large series
     #[arg(long, default_value_t = 1_000_000)]
     pub rows: u64,
-    /// Measure only the functions whose name contains this string
+    /// Measure only the functions whose name contains this string, or `triggers` for the gas of evaluating them
     #[arg(long, default_value = "")]
     pub only: String,
     /// Time to search for worst-case inputs of the Semantics precompile, in seconds
@@ -71,6 +72,8 @@ struct GasCase {
     per_transaction: usize,
     /// Whether the voter contract makes the calls instead of the caller contract.
     by_voter: bool,
+    /// Whether the calls revert. A revert can skip the storage costs that would otherwise hide underpriced work.
+    reverts: bool,
 }
 
 impl GasCase {
@@ -84,6 +87,7 @@ impl GasCase {
             calls: Vec::new(),
             per_transaction: 1,
             by_voter: false,
+            reverts: false,
         }
     }
 
@@ -95,6 +99,11 @@ impl GasCase {
     fn calls(mut self, per_transaction: usize, calls: impl IntoIterator<Item = Bytes>) -> Self {
         self.per_transaction = per_transaction;
         self.calls.extend(calls);
+        self
+    }
+
+    fn reverts(mut self) -> Self {
+        self.reverts = true;
         self
     }
 
@@ -149,6 +158,12 @@ impl ReferenceLoops {
 /// # Errors
 /// Returns an error if storage or execution fails. With `strict`, also returns an error if a function is underpriced.
 pub fn measure(options: &GasOptions) -> eyre::Result<()> {
+    if options.only.is_empty() || options.only == "triggers" {
+        println!("trigger evaluation, averaged over a day of one-minute readings\n{}\n", triggers::report()?);
+    }
+    if options.only == "triggers" {
+        return Ok(());
+    }
     let mut bench = GasBench::new(options.directory.as_deref(), options.accounts)?;
     let reference = ReferenceLoops::measure(&mut bench)?;
     println!(
@@ -205,7 +220,13 @@ fn run(bench: &mut GasBench, reference: &ReferenceLoops, mut case: GasCase) -> e
     if !before.is_empty() {
         bench.call(case.to, &before, case.per_transaction)?;
     }
-    let caller = if case.by_voter { bench.voter } else { bench.caller };
+    let caller = if case.reverts {
+        bench.deploy_tolerant_caller()?
+    } else if case.by_voter {
+        bench.voter
+    } else {
+        bench.caller
+    };
     let measured = bench
         .measure_by(caller, case.to, &case.calls, case.per_transaction)
         .map_err(|error| error.wrap_err(format!("{} ({})", case.function, case.input)))?;

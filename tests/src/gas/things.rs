@@ -5,7 +5,7 @@ use super::{
     bench_chain::{CHAIN_ID, GasBench, StorageLoop},
     database::bytes,
 };
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
@@ -27,6 +27,8 @@ const THINGS: u64 = 64;
 const REQUESTS: u64 = 60;
 /// A Unix time in seconds that is far later than all blocks of the benchmark.
 const LATER: u64 = 1_000_000;
+/// The fee cap of triggers in wei per gas.
+pub(super) const FEE_MAX: u128 = 100_000_000_000;
 /// The failure code for an unreachable thing.
 const UNREACHABLE: u16 = 2;
 
@@ -70,6 +72,15 @@ impl Device {
         let open = String::from_utf8_lossy(&short[..short.len() - 1]).into_owned();
         let count = (DESCRIPTION_BYTES_MAX - short.len() - r#","x":[0]"#.len()) / 3;
         format!(r#"{open},"x":[{}0]}}"#, "[],".repeat(count)).into_bytes().into()
+    }
+
+    /// Returns a maximum-size Thing Description that repeats a data schema as often as possible.
+    fn description_of_schemas(&self, schema: &str) -> Bytes {
+        let short = self.description(0);
+        let open = String::from_utf8_lossy(&short[..short.len() - 1]).into_owned();
+        let with = |schemas: &str| format!(r#"{open},"schemaDefinitions":{{"s":{{"oneOf":[{schemas}{{}}]}}}}}}"#);
+        let count = (DESCRIPTION_BYTES_MAX - with("").len()) / (schema.len() + 1);
+        with(&format!("{schema},").repeat(count)).into_bytes().into()
     }
 
     fn registration(&self, owner: Address, length: usize) -> eyre::Result<Bytes> {
@@ -117,7 +128,9 @@ fn sign(signer: &PrivateKeySigner, digest: B256) -> eyre::Result<Bytes> {
 /// Returns the cases for all functions except `resume` and `resumeTrigger`, which require a failed callback or action.
 /// Payable functions are called without value.
 pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
+    bench.fund_caller()?;
     let mut cases = registry(bench.caller)?;
+    cases.extend(validations()?);
     cases.extend(messages(bench)?);
     cases.extend(super::fleets::cases(bench)?);
     cases.extend(requests(bench)?);
@@ -131,6 +144,17 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     cases.push(GasCase::new("things.withdraw", "no value", StorageLoop::Load, TO).calls(50, withdraw));
     cases.extend(fetches(bench)?);
     Ok(cases)
+}
+
+/// Returns registrations that validate a description and then revert, because they are signed for another owner.
+fn validations() -> eyre::Result<Vec<GasCase>> {
+    let device = Device::new(4_000)?;
+    let case = |schema| {
+        let call = device.registration_with(Address::ZERO, device.description_of_schemas(schema))?;
+        let case = GasCase::new("things.register", format!("16 KiB of {schema}, reverted"), StorageLoop::Load, TO);
+        Ok(case.calls(8, vec![call; 32]).reverts())
+    };
+    ["{}", r#"{"":0}"#, r#"{"enum":[1,2,3,4,5,6,7,8,9]}"#, r#"{"minItems":1e4096}"#].into_iter().map(case).collect()
 }
 
 fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
@@ -170,7 +194,7 @@ fn registry(owner: Address) -> eyre::Result<Vec<GasCase>> {
     Ok(vec![
         case("things.register", "small", StorageLoop::Fill).calls(16, register),
         case("things.register", "8 KiB", StorageLoop::Fill).calls(8, full(2_000)?),
-        case("things.register", "8 KiB of lists", StorageLoop::Fill).calls(8, crowded),
+        case("things.register", "8 KiB of lists", StorageLoop::Fill).calls(4, crowded),
         case("things.update", "8 KiB", StorageLoop::Overwrite).calls(8, each(&update)),
         case("things.assignGateways", "64", StorageLoop::Fill).calls(4, each(&assign)),
         case("things.grant", "", StorageLoop::Fill).calls(32, each(&grant)),
@@ -332,30 +356,15 @@ fn unreachable_response(signer: &PrivateKeySigner, id: U256) -> eyre::Result<Sig
 }
 
 fn triggers() -> Vec<GasCase> {
-    let trigger = IThings::Trigger {
-        kind: TriggerKind::AtTime,
-        thing: B256::ZERO,
-        otherThing: B256::ZERO,
-        model: B256::ZERO,
-        property: B256::ZERO,
-        comparison: IThings::Comparison::Greater,
-        threshold: I256::ZERO,
-        exponent: 0,
-        hysteresis: U256::ZERO,
-        radiusMeters: 0,
-        maxAge: 0,
-        firstTime: LATER,
-        interval: 0,
-        maxFirings: 0,
-        action: FixedBytes([1, 2, 3, 4]),
-        actionGas: 100_000,
-        maxFeePerGas: 0,
-    };
+    let trigger =
+        IThings::Trigger { startTime: LATER, ..IThings::Trigger::new(TriggerKind::AtTime, [1; 4], 100_000, FEE_MAX) };
+    let deposit = IThings::triggerDepositCall { trigger: trigger.clone() }.abi_encode();
     let create = IThings::createTriggerCall { trigger }.abi_encode();
     let trigger_of = (1..=200u64).map(|id| IThings::triggerOfCall { triggerId: U256::from(id) }.abi_encode().into());
     let delete = (1..=200u64).map(|id| IThings::deleteTriggerCall { triggerId: U256::from(id) }.abi_encode().into());
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     vec![
+        case("things.triggerDeposit", "", StorageLoop::Load).calls(100, vec![Bytes::from(deposit); 200]),
         case("things.createTrigger", "timer", StorageLoop::Fill).calls(25, vec![Bytes::from(create); 200]),
         case("things.triggerOf", "", StorageLoop::Load).calls(25, trigger_of),
         case("things.deleteTrigger", "", StorageLoop::Overwrite).calls(25, delete),

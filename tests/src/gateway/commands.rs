@@ -90,7 +90,7 @@ pub async fn command_once(dir: &Path, options: CommandOptions) -> eyre::Result<C
     device.state.lock().delay = RESPONSE_DELAY;
     let node = NodeOptions::dev(&dir.join("node")).arg("--dev.period").arg("200ms");
     let node = RunningNode::start(&node.arg("--dev.gaslimit").arg("200000000")).await?;
-    let config = allow("http", "lockers.test", "127.0.0.1", device.address.port());
+    let config = allow("http", "lockers.test", "127.0.0.1", device.address.port()) + &super::large_budget();
     let mut gateways = Vec::new();
     for index in 0..GATEWAYS {
         let home = dir.join(format!("gateway{index}"));

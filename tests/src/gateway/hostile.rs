@@ -40,7 +40,7 @@ alloy_sol_types::sol! {
 
     /// The functions of `Hostile.sol` that the scenario calls.
     contract IHostile {
-        function watch(uint64 firstTime) external payable returns (uint256);
+        function watch(uint64 startTime) external payable returns (uint256);
         function calls() external view returns (uint256);
     }
 }
@@ -112,9 +112,11 @@ pub async fn hostile_callbacks(dir: &Path) -> eyre::Result<HostileReport> {
         contracts.insert(contract, behavior);
     }
     let first = now_ms() / 1_000 + BEFORE_SECONDS;
-    for contract in contracts.keys() {
+    for (contract, behavior) in &contracts {
+        // Each trigger that an action creates needs a deposit of half an ether.
+        let funds = ether(if matches!(behavior, Behavior::CreateTrigger | Behavior::CallEverything) { 500 } else { 1 });
         for _ in 0..TRIGGERS {
-            owner.call(*contract, &IHostile::watchCall { firstTime: first }, ether(1)).await?;
+            owner.call(*contract, &IHostile::watchCall { startTime: first }, funds).await?;
         }
     }
     ensure!(now_ms() / 1_000 < first, "the machine is too busy: creating the triggers took over {BEFORE_SECONDS} s");

@@ -89,10 +89,22 @@ pub fn write_gateway(dir: &Path, index: u32, config: &str) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Returns gateway configuration that allows one host and port, and resolves the host to `address`.
+/// Returns gateway configuration that allows the scenarios' owner one host and port, and resolves the host to
+/// `address`.
 pub fn allow(scheme: &str, host: &str, address: &str, port: u16) -> String {
+    allow_rule(scheme, host, port) + &format!("\n[[alias]]\nhost = \"{host}\"\naddress = \"{address}\"\n")
+}
+
+/// Returns a rule that allows the scenarios' owner, the first development account, every operation on a host and port.
+pub fn allow_rule(scheme: &str, host: &str, port: u16) -> String {
     format!(
-        "[[allow]]\nscheme = \"{scheme}\"\nhost = \"{host}\"\nport = {port}\npath = \"/**\"\n\n\
-         [[alias]]\nhost = \"{host}\"\naddress = \"{address}\"\n"
+        "[[allow]]\nscheme = \"{scheme}\"\nhost = \"{host}\"\nport = {port}\npath = \"/**\"\n\
+         tenants = [\"{}\"]\noperations = [\"read\", \"write\", \"invoke\", \"subscribe\"]\n",
+        dev_account(0).address()
     )
+}
+
+/// Returns gateway configuration with a gas budget for the scenarios' owner that no load test reaches.
+fn large_budget() -> String {
+    format!("[[tenant]]\naccount = \"{}\"\ngas = 1_000_000_000_000\n", dev_account(0).address())
 }

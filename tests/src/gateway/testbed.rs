@@ -1,6 +1,7 @@
 //! The setup that most scenarios share: a development node, a gateway, a broker, and a link between gateway and broker.
 use super::{
     AccountClient, BROKER_HOST, Broker, BrokerProtocol, GatewayProcess, LinkProxy, SimulatedDevice, allow, gateway_key,
+    large_budget,
 };
 use crate::harness::{NodeOptions, RunningNode, dev_account, parse_quantity};
 use alloy_primitives::{Address, U256};
@@ -74,7 +75,7 @@ impl GatewayTestbed {
         let options = NodeOptions::dev(&dir.join("node")).arg("--dev.period").arg(BLOCK_PERIOD);
         let options = options.arg("--dev.gaslimit").arg(GAS_LIMIT);
         let node = RunningNode::start(&options).await?;
-        let config = allow(protocol.scheme(), BROKER_HOST, "127.0.0.1", link.port) + extra_config;
+        let config = allow(protocol.scheme(), BROKER_HOST, "127.0.0.1", link.port) + &large_budget() + extra_config;
         let gateway = GatewayProcess::start(&dir.join("gateway"), 0, node.rpc.url(), &config).await?;
         let mut owner = AccountClient::new(node.rpc.url(), dev_account(0)).await?;
         let station = SimulatedDevice::new("station");
@@ -188,7 +189,7 @@ impl GatewayTestbed {
     ///
     /// # Errors
     /// Returns an error if the node does not respond.
-    pub async fn firings(&self, contract: Address) -> eyre::Result<u32> {
+    pub async fn firings(&self, contract: Address) -> eyre::Result<u64> {
         let trigger = self.owner.view(contract, &IWatcher::triggerCall {}).await?;
         let query = IThings::triggerOfCall { triggerId: trigger };
         Ok(self.owner.view(THINGS_ADDRESS, &query).await?.firings)

@@ -263,7 +263,7 @@ fn check_signatures(device: &SimulatedDevice, count: u64) -> eyre::Result<f64> {
 async fn requests(dir: &Path, count: u64, period_ms: u64) -> eyre::Result<RequestLatency> {
     let service = HttpService::start(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), "420").await?;
     service.state.lock().delay = Duration::from_millis(1);
-    let config = allow("http", "carrier.test", "127.0.0.1", service.address.port());
+    let config = allow("http", "carrier.test", "127.0.0.1", service.address.port()) + &super::large_budget();
     write_gateway(dir, 0, &config)?;
     let options = NodeOptions::in_working_dir(&dir.join("data"), dir).arg("--dev");
     let options = GATEWAY_ARGUMENTS.iter().fold(options, |options, argument| options.arg(argument));

@@ -31,7 +31,7 @@ pub struct TrackingReport {
     /// The total number of messages, including invalid ones.
     pub messages: u64,
     /// The number of times that the trigger fired, which is once per arrival.
-    pub firings: u32,
+    pub firings: u64,
 }
 
 impl fmt::Display for TrackingReport {

@@ -3,7 +3,7 @@
 use super::Verdict;
 use pervade_semantics::{
     epcis,
-    json::{self, Value as NormalizedValue},
+    json::{self, DocumentValue},
 };
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ fn compare_event(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
         return failed("when");
     }
     let at = |group: &str, name: &str| {
-        event.value().get(group).and_then(|group| group.get(name)).and_then(NormalizedValue::as_text)
+        event.value().get(group).and_then(|group| group.get(name)).and_then(DocumentValue::as_text)
     };
     for name in ["readPoint", "bizLocation"] {
         if raw[name]["id"].as_str() != at("where", name) {
@@ -65,7 +65,7 @@ fn compare_event(raw: &Value, event: &epcis::Event) -> Result<(), Verdict> {
     }
     let reports = |element: &Value| element["sensorReport"].as_array().map_or(0, Vec::len);
     let expected: usize = raw["sensorElementList"].as_array().into_iter().flatten().map(reports).sum();
-    match event.value().get("sensors").and_then(NormalizedValue::as_array).map(<[NormalizedValue]>::len) {
+    match event.value().get("sensors").and_then(DocumentValue::as_array).map(<[DocumentValue]>::len) {
         Some(found) if found == expected => Ok(()),
         _ => failed("number of sensor reports"),
     }

@@ -4,7 +4,7 @@
 //! results of those are compared, and all other queries must be recognized as non-singular.
 use super::Verdict;
 use pervade_semantics::{
-    json::{self, Value},
+    json::{self, DocumentValue},
     jsonpath::{Path, Query},
 };
 
@@ -38,13 +38,13 @@ fn run_case(test: &serde_json::Value) -> Result<(), Verdict> {
     };
     let read = |value: &serde_json::Value| json::parse(value.to_string().as_bytes(), DEPTH_MAX);
     let document = read(&test["document"])?;
-    let found: Vec<Value> = path.find(&document, &document).cloned().into_iter().collect();
+    let found: Vec<DocumentValue> = path.find(&document, &document).cloned().into_iter().collect();
     let expected =
         test.get("results").map_or_else(|| vec![&test["result"]], |all| all.as_array().into_iter().flatten().collect());
     for expected in expected {
-        if read(expected)? == Value::Array(found.clone()) {
+        if read(expected)? == DocumentValue::Array(found.clone()) {
             return Ok(());
         }
     }
-    Err(Verdict::Failed(format!("found {}", json::write(&Value::Array(found)))))
+    Err(Verdict::Failed(format!("found {}", json::write(&DocumentValue::Array(found)))))
 }

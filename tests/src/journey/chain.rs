@@ -250,7 +250,7 @@ impl HistoryEntry {
 /// # Panics
 /// Panics if the document is not a valid model.
 pub fn model_call(document: &str) -> ISemantics::defineModelCall {
-    let model = pervade_semantics::Model::parse(document.as_bytes()).expect("a model");
+    let model = pervade_semantics::SemanticModel::parse(document.as_bytes()).expect("a model");
     let properties = model.properties().iter().map(|property| ISemantics::Property {
         property: property.id,
         iri: property.iri.clone(),

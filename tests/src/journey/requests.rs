@@ -6,8 +6,6 @@ use alloy_primitives::{B256, Bytes, FixedBytes, I256, U256, keccak256};
 pub const ACTION: [u8; 4] = [0xac, 0x71, 0x0e, 0x01];
 /// The maximum fee for callbacks and actions, in wei per gas.
 const FEE_MAX: u128 = 100_000_000_000;
-/// The age after which triggers ignore a value, in seconds.
-const AGE_MAX: u64 = 3_600;
 
 /// Returns a request that one gateway serves before `deadline` (Unix seconds). A non-zero `mapping_id` decodes the
 /// result.
@@ -43,22 +41,12 @@ pub fn request(
 /// Does not panic, because every `i64` fits into an `I256`.
 pub fn above(thing: B256, model: B256, property: &str, degrees: i64) -> IThings::Trigger {
     IThings::Trigger {
-        kind: TriggerKind::Threshold,
         thing,
-        otherThing: B256::ZERO,
         model,
         property: keccak256(property),
         comparison: Comparison::Greater,
         threshold: I256::try_from(degrees).expect("degrees fit"),
-        exponent: 0,
         hysteresis: U256::from(5),
-        radiusMeters: 0,
-        maxAge: AGE_MAX,
-        firstTime: 0,
-        interval: 0,
-        maxFirings: 0,
-        action: FixedBytes(ACTION),
-        actionGas: 1_500_000,
-        maxFeePerGas: FEE_MAX,
+        ..IThings::Trigger::new(TriggerKind::Threshold, ACTION, 1_500_000, FEE_MAX)
     }
 }

@@ -13,7 +13,7 @@ use super::samples::samples;
 use crate::components::stage::cpu_ns;
 use alloy_primitives::{B256, Bytes};
 use pervade_semantics::{
-    Error, Format, Mapping, Meter, Model, WorkCounter, extract,
+    Error, Format, Mapping, Meter, SemanticModel, WorkCounter, extract,
     limits::PAYLOAD_BYTES_MAX,
     number::{Decimal, Rounding},
     prices, ucum,
@@ -200,10 +200,10 @@ fn prepare(input: &SemanticsInput) -> Option<(&'static str, u64, Run)> {
     })
 }
 
-fn model() -> Model {
+fn model() -> SemanticModel {
     let properties =
         r#"{"iri":"urn:t","unit":"Cel","exponent":-2},{"iri":"urn:s","kind":"Text"},{"iri":"urn:b","kind":"Bytes"}"#;
-    Model::parse(format!(r#"{{"iri":"urn:m","properties":[{properties}]}}"#).as_bytes()).expect("a model")
+    SemanticModel::parse(format!(r#"{{"iri":"urn:m","properties":[{properties}]}}"#).as_bytes()).expect("a model")
 }
 
 fn rule(value: &str) -> String {

@@ -13,7 +13,7 @@ use alloy_primitives::B256;
 use alloy_rlp::Encodable;
 use bytes::Bytes;
 use pervade_consensus::{
-    Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offense, Step,
+    Action, BlockSource, BlockVerdict, CommitCertificate, DecidedBlock, Event, Notice, Offense, RoundStep,
 };
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
 use pervade_node::ledger::Verdict;
@@ -24,6 +24,8 @@ use std::{collections::VecDeque, time::Duration};
 const EXECUTION_MAX: Micros = 3 * MILLISECOND;
 /// The maximum time to build or execute a block on a stalled host.
 const STALL_MAX: Micros = 400 * MILLISECOND;
+/// The time to build or execute a slow block, which is ten times the initial propose timeout.
+const SLOW_EXECUTION: Micros = 10 * SECOND;
 /// The probability, per mille, that the state is written right after a decision rather than with a later one.
 const STATE_WRITTEN_PER_MILLE: u64 = 600;
 
@@ -126,7 +128,13 @@ impl SimNode {
         world.schedule.after(delay, SimEvent::Local { node: self.node_id, run: self.run(), event });
     }
 
-    fn working_time(&self, world: &mut World) -> Micros {
+    fn working_time(&mut self, world: &mut World, height: u64) -> Micros {
+        if let Some(process) = self.process.as_mut().filter(|_| world.plan.slow_height == Some(height)) {
+            // A node executes one block at a time.
+            let now = world.schedule.now();
+            process.busy_until = process.busy_until.max(now) + SLOW_EXECUTION;
+            return process.busy_until - now;
+        }
         if world.network.conditions.stragglers > 0 && world.random.per_mille(30) {
             return world.random.below(STALL_MAX);
         }
@@ -181,7 +189,7 @@ impl SimNode {
             let candidate = self.with_adversary(world, |adversary, context| adversary.build(context, built, other));
             built = candidate.unwrap_or(honest);
         }
-        let delay = self.working_time(world);
+        let delay = self.working_time(world, height);
         self.schedule_event(world, delay, Event::Built { height, round, block_hash: built.0, body: built.1 });
     }
 
@@ -210,7 +218,7 @@ impl SimNode {
             }
             Err(error) => return self.fail(world, format!("cannot validate at height {height}: {error}")),
         };
-        let delay = self.working_time(world);
+        let delay = self.working_time(world, height);
         self.schedule_event(world, delay, Event::Validated { height, block_hash, verdict });
     }
 
@@ -331,10 +339,13 @@ impl SimNode {
 
     fn notice(&mut self, world: &mut World, notice: &Notice) {
         let point = match notice {
-            Notice::Timeout { step: Step::Propose, .. } => Some(CoveragePoint::TimeoutPropose),
-            Notice::Timeout { step: Step::Prevote, .. } => Some(CoveragePoint::TimeoutPrevote),
-            Notice::Timeout { step: Step::Precommit, .. } => Some(CoveragePoint::TimeoutPrecommit),
+            Notice::Timeout { step: RoundStep::Propose, .. } => Some(CoveragePoint::TimeoutPropose),
+            Notice::Timeout { step: RoundStep::Prevote, .. } => Some(CoveragePoint::TimeoutPrevote),
+            Notice::Timeout { step: RoundStep::Precommit, .. } => Some(CoveragePoint::TimeoutPrecommit),
             Notice::MissedProposal { .. } => Some(CoveragePoint::MissedProposal),
+            Notice::Decided { height, .. } if world.plan.slow_height == Some(*height) => {
+                Some(CoveragePoint::SlowBlockDecided)
+            }
             Notice::Decided { round, .. } if *round > 0 => Some(CoveragePoint::RoundAfterFirst),
             Notice::ClockSkew { .. } => Some(CoveragePoint::ClockSkewRejected),
             Notice::WrongBeneficiary { .. } => Some(CoveragePoint::WrongBeneficiaryRejected),

@@ -56,6 +56,7 @@ coverage_points! {
     SigningDisabled: "signing disabled at a height",
     Syncing: "node fell behind and started block sync",
     RoundAfterFirst: "block decided after the first round",
+    SlowBlockDecided: "block decided that takes ten times the timeout to execute",
     MissedProposal: "proposer slot missed",
     TimeoutPropose: "timeout while waiting for a proposal",
     TimeoutPrevote: "timeout while waiting for prevotes",

@@ -82,6 +82,8 @@ pub(super) struct Process {
     pub(super) requests: BTreeMap<u64, (usize, u32, u64)>,
     /// The time of the most recently set alarm.
     pub(super) alarm_at_ms: Option<u64>,
+    /// The time at which the last queued execution of a slow block ends.
+    pub(super) busy_until: Micros,
 }
 
 /// The way in which a process crashes.
@@ -289,6 +291,7 @@ impl SimNode {
             next_id: 0,
             requests: BTreeMap::new(),
             alarm_at_ms: None,
+            busy_until: 0,
         })
     }
 

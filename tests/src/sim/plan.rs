@@ -14,6 +14,8 @@ const SECP256K1_ONE_IN: u64 = 100;
 const NEWCOMERS: usize = 2;
 /// On average, one in this many seeds has seven validators.
 const SEVEN_NODES_ONE_IN: u64 = 4;
+/// On average, one in this many seeds has a height with slow blocks.
+const SLOW_BLOCKS_ONE_IN: u64 = 16;
 /// The probability, per mille, that an honest node has a remote signer, in seeds that enable them.
 const SIGNERS_PER_MILLE: u64 = 600;
 
@@ -66,6 +68,8 @@ pub struct Plan {
     pub clocks: bool,
     /// Whether the validator set changes.
     pub changes: bool,
+    /// The height at which building or executing a block takes ten times the initial propose timeout.
+    pub slow_height: Option<u64>,
     /// The mean time between faults during a fault phase.
     pub fault_period: Micros,
     /// The mean time between transactions.
@@ -105,6 +109,7 @@ impl Plan {
             flags & 128 != 0 && adversaries[*node_id].is_none() && random.per_mille(SIGNERS_PER_MILLE)
         };
         let signers = (0..nodes).filter(has_signer).collect();
+        let has_slow_blocks = (flags >> 8).is_multiple_of(SLOW_BLOCKS_ONE_IN) && mutant.is_none();
         let no_sync = mutant == Some(Mutant::NoSync);
         Self {
             validators,
@@ -117,6 +122,7 @@ impl Plan {
             crashes: flags & 24 != 0 || no_sync,
             clocks: flags & 32 != 0,
             changes,
+            slow_height: has_slow_blocks.then_some(1 + (flags >> 32) % HEIGHTS_MIN),
             fault_period: random.between(100, 1_500) * MILLISECOND,
             client_period: random.between(30, 600) * MILLISECOND,
             history_blocks: *random.pick(&[1, 4, 10_000]),

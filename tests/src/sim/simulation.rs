@@ -26,6 +26,8 @@ use std::panic::{self, AssertUnwindSafe};
 /// The time after a fault phase within which every honest node must decide [`RECOVERY_HEIGHTS`] more blocks. Operators
 /// are promised 10 s after a quorum returns, and a Byzantine proposer can waste some rounds.
 pub const PROGRESS_BOUND: Micros = 20 * SECOND;
+/// The additional time for a phase in which an honest node has yet to decide the slow height.
+const SLOW_HEIGHT_BOUND: Micros = 240 * SECOND;
 /// The number of blocks that must be decided between fault phases.
 const RECOVERY_HEIGHTS: u64 = 3;
 /// The maximum number of events in a run, which is several hundred times the usual number.
@@ -305,7 +307,13 @@ impl Simulation {
         }
         world.schedule.after(2 * MILLISECOND, SimEvent::Heads);
         self.height_before_recovery = world.oracle.height();
-        world.schedule.after(PROGRESS_BOUND, SimEvent::Deadline { phase: self.phases });
+        self.set_deadline();
+    }
+
+    fn set_deadline(&mut self) {
+        let is_slow = self.world.plan.slow_height.is_some_and(|height| height > self.lowest());
+        let bound = PROGRESS_BOUND + if is_slow { SLOW_HEIGHT_BOUND } else { 0 };
+        self.world.schedule.after(bound, SimEvent::Deadline { phase: self.phases });
     }
 
     fn enter(&mut self, phase: Phase) {
@@ -332,7 +340,7 @@ impl Simulation {
         }
         if self.lowest() >= HEIGHTS_MIN {
             self.enter(Phase::End);
-            self.world.schedule.after(PROGRESS_BOUND, SimEvent::Deadline { phase: self.phases });
+            self.set_deadline();
         } else {
             self.enter(Phase::Idle);
             let delay = self.world.random.between(1, 500) * MILLISECOND;
@@ -356,10 +364,9 @@ impl Simulation {
             oracle.violated(Invariant::NothingLost, details);
             return;
         }
-        let seconds = PROGRESS_BOUND / SECOND;
         let before = self.height_before_recovery;
         let details =
-            format!("nodes are not synced {seconds} s after faults ended at height {before}; highest block: {height}");
+            format!("nodes are not synced in time after faults ended at height {before}; highest block: {height}");
         oracle.violated(Invariant::Progress, details);
     }
 

@@ -232,8 +232,8 @@ async fn encrypted_meter_is_read_as_a_thing_and_as_a_fleet_instance() -> eyre::R
     let telegram = "2A442D2C998734761B168D2091D37CAC21E1D68CDAFFCD3DC452BD802913FF7B1706CA9E355D6C2701CC24";
     let (dir, owner) = (tempfile::tempdir()?, pervade_tests::harness::dev_account(0).address());
     fs::write(dir.path().join("keys"), "76348799 28F64A24988064A079AA2C807D6102AE")?;
-    let keys =
-        format!("[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = 'BROKER/meter/*'\nregistered_by = ['{owner}']");
+    let keys = format!("[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = 'BROKER/meter/*'\ntenants = ['{owner}']\n")
+        + "operations = ['subscribe']";
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, &keys).await?;
     let (mapping, client) = ("models/water-meter/mbus-water.mapping.json", testbed.client().await?);
     let defined = testbed.run(&format!("mapping define {mapping}"))?;

@@ -1,5 +1,8 @@
 //! Runs small versions of the gateway scenarios. The `gateway` binary runs them at full size.
 mod devices;
+mod tenants;
+mod time;
+mod triggers;
 
 use pervade_tests::gateway::{
     BrokerProtocol, CommandOptions, ThroughputOptions, archive, asset_tracking, cellar, command_once, encounter,

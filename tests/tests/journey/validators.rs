@@ -39,7 +39,7 @@ impl Party {
     }
 
     /// Sends a transaction, waits for its receipt and returns the block number.
-    async fn submit(&mut self, cluster: &LocalCluster, (hash, raw): (B256, Bytes)) -> u64 {
+    async fn submit(&mut self, cluster: &LocalCluster, hash: B256, raw: Bytes) -> u64 {
         let node = cluster.node(self.nonce as usize % cluster.len());
         self.nonce += 1;
         node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
@@ -50,16 +50,16 @@ impl Party {
 
     async fn call(&mut self, cluster: &LocalCluster, to: Address, call: &impl SolCall) -> u64 {
         let input = call.abi_encode().into();
-        let signed = sign_call(&self.key, DEV_CHAIN_ID, self.nonce, to, input, GAS, Fees::default());
-        self.submit(cluster, signed).await
+        let (hash, raw) = sign_call(&self.key, DEV_CHAIN_ID, self.nonce, to, input, GAS, Fees::default());
+        self.submit(cluster, hash, raw).await
     }
 
     /// Deploys a contract. Returns its address and the proof that this account deployed it.
     async fn create(&mut self, cluster: &LocalCluster, code: &[u8]) -> (Address, Bytes) {
         let (address, deployment) = (self.key.address().create(self.nonce), U256::from(self.nonce).abi_encode());
         let init = deploy(code).into();
-        let signed = sign_deploy(&self.key, DEV_CHAIN_ID, self.nonce, init, GAS, Fees::default());
-        self.submit(cluster, signed).await;
+        let (hash, raw) = sign_deploy(&self.key, DEV_CHAIN_ID, self.nonce, init, GAS, Fees::default());
+        self.submit(cluster, hash, raw).await;
         (address, deployment.into())
     }
 
@@ -73,7 +73,8 @@ impl Party {
         &mut self,
         cluster: &LocalCluster,
         topic0: B256,
-        (emitter, deployment): (Address, Bytes),
+        emitter: Address,
+        deployment: Bytes,
         mapping: B256,
     ) {
         let call = ISemantics::bindEventCall { emitter, topic0, mappingId: mapping, deployment };
@@ -108,16 +109,15 @@ async fn travel(cluster: &LocalCluster) -> u64 {
     let definition = model_call(MODEL);
     retailer.call(cluster, SEMANTICS_ADDRESS, &definition).await;
     let model = definition_id(&definition);
-    let of_carrier = carrier.create(cluster, &carrier_contract(Loaded::SIGNATURE_HASH)).await;
-    let of_customs = customs.create(cluster, &customs_contract(Cleared::SIGNATURE_HASH)).await;
+    let (loading, carrier_deployment) = carrier.create(cluster, &carrier_contract(Loaded::SIGNATURE_HASH)).await;
+    let (clearing, customs_deployment) = customs.create(cluster, &customs_contract(Cleared::SIGNATURE_HASH)).await;
     let (receiver, deployment) = retailer.create(cluster, &retailer_contract()).await;
     let (copy, _) = outsider.create(cluster, &carrier_contract(Loaded::SIGNATURE_HASH)).await;
-    let (loading, clearing) = (of_carrier.0, of_customs.0);
 
     let mapping = carrier.map(cluster, model, Format::AbiEvent, CARRIER).await;
-    carrier.bind_event(cluster, Loaded::SIGNATURE_HASH, of_carrier, mapping).await;
+    carrier.bind_event(cluster, Loaded::SIGNATURE_HASH, loading, carrier_deployment, mapping).await;
     let mapping = customs.map(cluster, model, Format::AbiEvent, CUSTOMS).await;
-    customs.bind_event(cluster, Cleared::SIGNATURE_HASH, of_customs, mapping).await;
+    customs.bind_event(cluster, Cleared::SIGNATURE_HASH, clearing, customs_deployment, mapping).await;
     let mapping = retailer.map(cluster, model, Format::AbiCall, RETAILER).await;
     let selector = FixedBytes(receiveGoodsCall::SELECTOR);
     let bind = ISemantics::bindCallCall { target: receiver, selector, mappingId: mapping, deployment };

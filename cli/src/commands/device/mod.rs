@@ -46,8 +46,14 @@ pub struct DeviceArgs {
     /// Device file, created by `pervade device new`
     #[arg(value_name = "DEVICE")]
     pub device: PathBuf,
-    /// JSON-RPC URL of any node of the chain
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of any node of the chain. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
 }
 

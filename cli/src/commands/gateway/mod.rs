@@ -4,7 +4,10 @@ mod probe;
 pub use probe::TryArgs;
 
 use clap::{Args, Subcommand};
-use pervade_gateway::service::{Gateway, StatusBoard, http_node};
+use pervade_gateway::{
+    Tenant,
+    service::{Gateway, StatusBoard, http_node},
+};
 use pervade_node::{NodeError, gateway::bindings, keys, metrics, shutdown::Shutdown};
 use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
@@ -15,8 +18,14 @@ pub struct GatewayArgs {
     /// An optional subcommand. Without one, the gateway runs.
     #[command(subcommand)]
     pub command: Option<GatewayCommand>,
-    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
     /// TOML file with the gateway's allowed URLs and credentials
     #[arg(long, env = "PERVADE_GATEWAY", value_name = "FILE", required_unless_present = "allow")]
@@ -24,6 +33,9 @@ pub struct GatewayArgs {
     /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
     pub allow: Vec<String>,
+    /// Accounts whose things may use the URLs of --allow, or * for anyone
+    #[arg(long, env = "PERVADE_GATEWAY_TENANTS", value_name = "ACCOUNTS", value_delimiter = ',', requires = "allow")]
+    pub tenants: Vec<Tenant>,
     /// Keystore (version 3) of the gateway's account, by which things and requests refer to it; see `pervade keys new`
     #[arg(long, env = "PERVADE_GATEWAY_KEY", value_name = "FILE", required = true)]
     pub key: Option<PathBuf>,
@@ -57,7 +69,7 @@ pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
 async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
-    let bindings = bindings(args.config.as_deref(), &args.allow)?;
+    let bindings = bindings(args.config.as_deref(), &args.allow, &args.tenants)?;
     let missing = || NodeError::Setting { setting: "key", reason: "is required".into() };
     let keystore = args.key.as_deref().ok_or_else(missing)?;
     let key = keys::read_keystore(keystore, &keys::read_password(args.password.as_deref())?)?;
@@ -69,7 +81,7 @@ async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
         tracing::info!(metrics = %bound, "metrics server started");
     }
     let gateway = Gateway::new(Arc::new(node), bindings, key, status);
-    tracing::info!(account = %gateway.account(), rpc = args.rpc, "gateway started");
+    tracing::info!(account = %gateway.account(), rpc = pervade_client::rpc::redact_url(&args.rpc), "gateway started");
     tokio::select! {
         () = shutdown.triggered() => {}
         () = Box::pin(gateway.run()) => {}

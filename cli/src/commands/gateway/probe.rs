@@ -3,9 +3,9 @@ use crate::commands::{
     mapping::load,
     thing::description::{compact, from_url},
 };
-use alloy_primitives::{B256, hex};
+use alloy_primitives::{Address, B256, hex};
 use clap::{Args, ValueEnum};
-use pervade_gateway::{Bindings, Failure, FailureCode, Input, Operation, Thing};
+use pervade_gateway::{Bindings, DescriptionOrigin, Failure, FailureCode, Input, Operation, Tenant, Thing};
 use pervade_node::{NodeError, gateway::bindings, keys::random_bytes};
 use pervade_semantics::{WorkCounter, json};
 use std::{
@@ -33,6 +33,9 @@ pub struct TryArgs {
     /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant
     #[arg(long, env = "PERVADE_GATEWAY_ALLOW", value_name = "URLS", value_delimiter = ',')]
     pub allow: Vec<String>,
+    /// Account that owns the thing. Only the rules and credentials that serve it are used [default: those of all tenants]
+    #[arg(long, value_name = "ADDRESS")]
+    pub owner: Option<Address>,
     /// Operation to perform [default: read; observe for an MQTT topic or a Thing Model]
     #[arg(long, value_name = "OPERATION", value_enum)]
     pub operation: Option<TryOperation>,
@@ -80,7 +83,8 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     // If a URL is given without any allow rules, allow its host.
     let broker = url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/"));
     let implied = broker.filter(|_| args.config.is_none() && args.allow.is_empty());
-    let bindings = bindings(args.config.as_deref(), &[args.allow.as_slice(), implied.as_slice()].concat())?;
+    let allow = [args.allow.as_slice(), implied.as_slice()].concat();
+    let bindings = bindings(args.config.as_deref(), &allow, &[args.owner.map_or(Tenant::Anyone, Tenant::Account)])?;
     let text = match url {
         Some(url) => from_url(url, &args.affordance).into_bytes(),
         None => std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?,
@@ -91,8 +95,14 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     };
     let text = compact(&text)
         .map_err(|error| NodeError::Mapping { file: args.description.clone(), reason: error.to_string() })?;
-    let thing =
-        Thing::parse(text.as_bytes()).map_err(failed)?.with_origin(pervade_gateway::DescriptionOrigin::Operator);
+    let origin = match args.owner {
+        Some(owner) => DescriptionOrigin::Owner(bindings.tenants().principal(owner).map_err(failed)?),
+        None => DescriptionOrigin::Operator,
+    };
+    if args.owner.is_none() && args.config.is_some() {
+        println!("tenant     not checked; pass --owner to use only the rules that serve one account");
+    }
+    let thing = Thing::parse(text.as_bytes()).map_err(failed)?.with_origin(origin);
     let input = Input::parse(args.input.as_bytes()).map_err(failed)?;
     let is_subscription = thing.is_model() || url.is_some_and(|url| url.starts_with("mqtt"));
     let operation = Operation::from(args.operation.unwrap_or(if is_subscription {
@@ -110,10 +120,17 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     let (mapping, _) = load(file, args.model.as_deref())?;
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let read = mapping.read(B256::ZERO, &body, now_ms, &mut WorkCounter::default());
+    let read = mapping.explain(B256::ZERO, &body, now_ms, &mut WorkCounter::default());
+    let fault = read.applied.iter().find_map(|applied| match &applied.outcome {
+        pervade_semantics::RuleOutcome::TimeReplaced(fault) => Some(fault),
+        _ => None,
+    });
+    if let Some(fault) = fault {
+        println!("warning    {fault}, so the message's time is used");
+    }
     let invalid =
         |error: pervade_semantics::Error| NodeError::Mapping { file: file.clone(), reason: error.to_string() };
-    let decoded = read.map_err(invalid)?;
+    let decoded = read.result.map_err(invalid)?;
     decoded.rejected.iter().for_each(|rejected| println!("rejected   {}: {}", rejected.rule, rejected.reason));
     if decoded.observations.is_empty() {
         let reason =

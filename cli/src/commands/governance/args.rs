@@ -197,8 +197,14 @@ pub struct ListArgs {
     /// List all closed proposals, not only the most recent ones
     #[arg(long)]
     pub all: bool,
-    /// JSON-RPC URL of the node
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
 }
 
@@ -208,8 +214,14 @@ pub struct ShowArgs {
     /// Number of the proposal
     #[arg(value_name = "NUMBER")]
     pub proposal: Option<U256>,
-    /// JSON-RPC URL of the node
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
 }
 

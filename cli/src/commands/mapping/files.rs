@@ -1,8 +1,8 @@
 //! Loads mappings, models and payloads from files.
 use pervade_node::NodeError;
 use pervade_semantics::{
-    Error, Format, Mapping, Model,
-    json::{self, Value},
+    Error, Format, Mapping, SemanticModel,
+    json::{self, DocumentValue},
     limits::{DOCUMENT_DEPTH_MAX, PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX},
 };
 use std::{
@@ -15,11 +15,11 @@ use std::{
 pub(in crate::commands) fn load(file: &Path, model: Option<&Path>) -> Result<(Mapping, Vec<u8>), NodeError> {
     let default_model = file.with_file_name("model.json");
     let model_file = model.unwrap_or(&default_model);
-    let model =
-        Model::parse(&read(model_file, PROGRAM_BYTES_MAX)?).map_err(|error| mapping_error(model_file, &error))?;
+    let model = SemanticModel::parse(&read(model_file, PROGRAM_BYTES_MAX)?)
+        .map_err(|error| mapping_error(model_file, &error))?;
     let program = read(file, PROGRAM_BYTES_MAX)?;
     let document = json::parse(&program, DOCUMENT_DEPTH_MAX).map_err(|error| mapping_error(file, &error))?;
-    let format = document.get("format").and_then(Value::as_text).and_then(Format::from_name);
+    let format = document.get("format").and_then(DocumentValue::as_text).and_then(Format::from_name);
     let format = format.ok_or_else(|| {
         let names: Vec<_> = Format::ALL.iter().map(|format| format.name()).collect();
         file_error(file, format!("/format: must be one of {}", names.join(", ")))
@@ -33,10 +33,10 @@ pub(in crate::commands) fn load(file: &Path, model: Option<&Path>) -> Result<(Ma
 }
 
 /// Looks up the POSIX TZ rule for a zone name in the system's time zone database, which is not available on chain.
-fn rule_of_zone(error: &Error, document: &Value) -> Option<String> {
+fn rule_of_zone(error: &Error, document: &DocumentValue) -> Option<String> {
     let Error::InvalidMapping { at, .. } = error else { return None };
     let pointer = at.strip_suffix("/zone")?;
-    let step = |value: &'_ Value, name: &str| match (value.as_array(), name.parse::<usize>()) {
+    let step = |value: &'_ DocumentValue, name: &str| match (value.as_array(), name.parse::<usize>()) {
         (Some(list), Ok(index)) => list.get(index).cloned(),
         _ => value.get(name).cloned(),
     };

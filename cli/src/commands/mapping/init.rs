@@ -14,8 +14,8 @@ use super::{
 };
 use pervade_node::NodeError;
 use pervade_semantics::{
-    Format, Mapping, Model, Property, ValueKind, WorkCounter,
-    json::{self, Value},
+    Format, Mapping, Property, SemanticModel, ValueKind, WorkCounter,
+    json::{self, DocumentValue},
     limits::{DEPTH_MAX, PAYLOAD_BYTES_MAX, PROGRAM_BYTES_MAX},
     number::Decimal,
     senml::{self, Measurement, Record},
@@ -119,7 +119,7 @@ struct Leaf<'a> {
     path: String,
     /// The field name in lowercase, without punctuation.
     name: String,
-    value: Cow<'a, Value>,
+    value: Cow<'a, DocumentValue>,
     /// Whether the payload specifies the value's unit.
     has_unit: bool,
 }
@@ -157,9 +157,9 @@ pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
         Some(model) => vec![(files::read(model, PROGRAM_BYTES_MAX)?, model.as_path())],
         None => MODELS.iter().map(|text| (text.as_bytes().to_vec(), Path::new("contracts/models"))).collect(),
     };
-    let mut best: Option<(Model, Vec<serde_json::Value>)> = None;
+    let mut best: Option<(SemanticModel, Vec<serde_json::Value>)> = None;
     for (text, file) in models {
-        let model = Model::parse(&text).map_err(|error| files::mapping_error(file, &error))?;
+        let model = SemanticModel::parse(&text).map_err(|error| files::mapping_error(file, &error))?;
         let rules: Vec<_> = model.properties().iter().filter_map(|property| rule(property, values)).collect();
         if best.as_ref().is_none_or(|(_, known)| known.len() < rules.len()) {
             best = Some((model, rules));
@@ -186,7 +186,7 @@ pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
 }
 
 /// Prints the observations that the draft mapping decodes from the example.
-fn show(model: &Model, format: Format, document: &serde_json::Value, payload: &[u8]) -> Result<(), String> {
+fn show(model: &SemanticModel, format: Format, document: &serde_json::Value, payload: &[u8]) -> Result<(), String> {
     let mapping =
         Mapping::compile(model, format, document.to_string().as_bytes()).map_err(|error| error.to_string())?;
     let reading =
@@ -205,12 +205,12 @@ fn show(model: &Model, format: Format, document: &serde_json::Value, payload: &[
     Ok(())
 }
 
-fn collect<'a>(value: &'a Value, path: &str, name: &str, leaves: &mut Vec<Leaf<'a>>) {
+fn collect<'a>(value: &'a DocumentValue, path: &str, name: &str, leaves: &mut Vec<Leaf<'a>>) {
     if leaves.len() >= LEAVES_MAX {
         return;
     }
     match value {
-        Value::Object(members) => {
+        DocumentValue::Object(members) => {
             for (name, value) in members {
                 let plain = !name.is_empty()
                     && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
@@ -219,7 +219,7 @@ fn collect<'a>(value: &'a Value, path: &str, name: &str, leaves: &mut Vec<Leaf<'
                 collect(value, &path, name, leaves);
             }
         }
-        Value::Array(elements) => {
+        DocumentValue::Array(elements) => {
             for (index, value) in elements.iter().enumerate() {
                 collect(value, &format!("{path}[{index}]"), name, leaves);
             }
@@ -243,9 +243,9 @@ fn plain(name: &str) -> String {
 }
 
 /// Returns the example's records if it is a SenML pack (RFC 8428 or LwM2M 1.0).
-fn pack_of(example: &Value) -> Option<Vec<Record>> {
+fn pack_of(example: &DocumentValue) -> Option<Vec<Record>> {
     let records = example.as_array().or_else(|| example.get("e")?.as_array())?;
-    let has_name = |record: &Value| ["n", "bn"].iter().any(|name| record.get(name).is_some());
+    let has_name = |record: &DocumentValue| ["n", "bn"].iter().any(|name| record.get(name).is_some());
     let pack = records.iter().any(has_name).then(|| senml::resolve(example, 0, &mut WorkCounter::default()))?.ok()?;
     Some(pack).filter(|pack| !pack.is_empty())
 }
@@ -253,10 +253,10 @@ fn pack_of(example: &Value) -> Option<Vec<Record>> {
 /// Converts a SenML record into a leaf whose path selects all records of the same kind.
 fn leaf<'a>(record: &Record) -> Option<Leaf<'a>> {
     let value = match record.value.as_ref()? {
-        Measurement::Number(number) => Value::Number(number.clone()),
-        Measurement::Text(text) => Value::Text(text.clone()),
-        Measurement::Bool(truth) => Value::Bool(*truth),
-        Measurement::Data(bytes) => Value::Bytes(bytes.clone()),
+        Measurement::Number(number) => DocumentValue::Number(number.clone()),
+        Measurement::Text(text) => DocumentValue::Text(text.clone()),
+        Measurement::Bool(truth) => DocumentValue::Bool(*truth),
+        Measurement::Data(bytes) => DocumentValue::Bytes(bytes.clone()),
     };
     let resource = RESOURCES.iter().find_map(|(object, end, meaning)| {
         let start = record.name.find(object).filter(|start| *start == 0 || record.name[..*start].ends_with('/'))?;
@@ -281,7 +281,7 @@ fn device_of(pack: &[Record]) -> Option<serde_json::Value> {
 }
 
 fn quoted(name: &str) -> String {
-    json::write(&Value::Text(name.to_owned()))
+    json::write(&DocumentValue::Text(name.to_owned()))
 }
 
 /// Returns a rule for the property if the example has a matching field.
@@ -359,18 +359,18 @@ fn time(leaves: &[Leaf<'_>]) -> Option<serde_json::Value> {
 }
 
 /// Detects the format of a timestamp. Returns `None` for other values, such as a time of day without a date.
-fn time_format(value: &Value) -> Option<&'static str> {
+fn time_format(value: &DocumentValue) -> Option<&'static str> {
     let of_number = |number: &Decimal| {
         let above = |power: u32| *number > 10i64.pow(power).into();
         let formats = [(17, "unix-ns"), (14, "unix-us"), (11, "unix-ms"), (9, "unix-s")];
         formats.into_iter().find(|(power, _)| above(*power)).map(|(_, format)| format)
     };
     match value {
-        Value::Number(number) => of_number(number),
-        Value::Text(text) if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') => {
+        DocumentValue::Number(number) => of_number(number),
+        DocumentValue::Text(text) if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') => {
             of_number(&Decimal::parse(text).ok()?)
         }
-        Value::Text(text) => {
+        DocumentValue::Text(text) => {
             let digits = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'-').count();
             (digits >= 8 && text.starts_with(|first: char| first.is_ascii_digit())).then_some("iso8601")
         }
@@ -384,7 +384,7 @@ fn device(leaves: &[Leaf<'_>]) -> Option<serde_json::Value> {
 }
 
 /// Returns the name of the network server whose envelope matches the example.
-fn envelope_of(example: &Value) -> Option<&'static str> {
+fn envelope_of(example: &DocumentValue) -> Option<&'static str> {
     let has_content = |text: &str| {
         let envelope: serde_json::Value = serde_json::from_str(text).ok()?;
         ["/content/value", "/content/port", "/subject/eui"].iter().try_for_each(|pointer| {
@@ -399,7 +399,7 @@ fn envelope_of(example: &Value) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn parsed(text: &str) -> Value {
+    fn parsed(text: &str) -> DocumentValue {
         json::parse(text.as_bytes(), DEPTH_MAX).unwrap()
     }
 
@@ -409,7 +409,7 @@ mod tests {
         let mut leaves = Vec::new();
         collect(&example, "$", "", &mut leaves);
         name_state(&mut leaves);
-        let models = MODELS.iter().map(|text| Model::parse(text.as_bytes()).unwrap());
+        let models = MODELS.iter().map(|text| SemanticModel::parse(text.as_bytes()).unwrap());
         let properties: Vec<_> = models.flat_map(|model| model.properties().to_vec()).collect();
         let property = properties.iter().find(|property| property.iri.ends_with(end)).unwrap();
         let rule = rule(property, &leaves).unwrap_or_default();

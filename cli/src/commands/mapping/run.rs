@@ -6,9 +6,9 @@ use super::{
 use alloy_primitives::B256;
 use pervade_node::NodeError;
 use pervade_semantics::{
-    DecodedPayload, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json, subject,
+    DecodedPayload, Error, Explanation, Format, Mapping, RuleApplication, RuleOutcome, WorkCounter, json, subject,
 };
-use std::{path::Path, time::SystemTime};
+use std::{collections::BTreeSet, path::Path, time::SystemTime};
 
 pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     let file = &args.mapping.file;
@@ -30,7 +30,9 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
         explain(&explained);
     }
     let shown = Path::new(if args.payload.len() > 64 { "payload" } else { &args.payload });
-    let decoded = match &explained.result {
+    // Like `translate` on chain, a translation keeps timestamps of any age.
+    let translated = args.to.as_ref().map(|_| mapping.read(subject_id, &payload, now_ms, &mut WorkCounter::default()));
+    let decoded = match translated.as_ref().unwrap_or(&explained.result) {
         Ok(decoded) => decoded,
         Err(error) => return Err(file_error(shown, explain_failure(&explained, &error.to_string()))),
     };
@@ -44,6 +46,13 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
             println!("{}", json::write(&observation.to_value(iri_of(&mapping, observation.property))));
         }
     }
+    let is_remark = |applied: &&RuleApplication| match &applied.outcome {
+        RuleOutcome::TimeReplaced(fault) => translated.is_none() || !matches!(fault, Error::TimeTooOld { .. }),
+        _ => false,
+    };
+    let remark = |applied: &RuleApplication| format!("warning, {}: {}", applied.rule, describe_rule(applied));
+    let remarks: BTreeSet<_> = explained.applied.iter().filter(is_remark).map(remark).collect();
+    remarks.iter().take(REASONS_MAX).for_each(|remark| eprintln!("{remark}"));
     for rejection in &decoded.rejected {
         eprintln!("rejected, {}: {}", rejection.rule, rejection.reason);
     }
@@ -125,6 +134,7 @@ fn describe_outcome(outcome: &RuleOutcome) -> String {
         RuleOutcome::ContentDecoded => "opened".to_owned(),
         RuleOutcome::NoValue => "no value".to_owned(),
         RuleOutcome::ConditionFalse => "skipped: its condition is false".to_owned(),
+        RuleOutcome::TimeReplaced(fault) => format!("{fault}, so the message's time is used"),
         RuleOutcome::ValueRejected(error) => format!("rejected: {error}"),
     }
 }

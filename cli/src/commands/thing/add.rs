@@ -3,7 +3,7 @@ use super::{
     Operation,
     definitions::define,
     description::{self, BrokerEndpoint},
-    grant, names, print_field,
+    grant, names, print_field, tenancy,
 };
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::{Address, B256, Bytes};
@@ -46,6 +46,9 @@ pub struct AddArgs {
     /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
     #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
     pub cipher: Option<String>,
+    /// The MQTT last will of the device.
+    #[command(flatten)]
+    pub will: WillArgs,
     /// Account of a gateway that serves the thing; can be repeated [default: the node's embedded gateway]
     #[arg(long = "gateway", value_name = "ADDRESS")]
     pub gateways: Vec<Address>,
@@ -58,6 +61,21 @@ pub struct AddArgs {
     /// The account that will own the thing.
     #[command(flatten)]
     pub account: AccountArgs,
+}
+
+/// The arguments that describe a device's MQTT last will.
+#[derive(Debug, Default, Args)]
+pub struct WillArgs {
+    /// Topic of the device's last will, which marks the thing as offline, such as tele/plug/LWT [default: the topic of
+    /// --mqtt]
+    #[arg(long, value_name = "TOPIC", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    pub will_topic: Option<String>,
+    /// Payload of the last will, or the value of --will-field [default: offline, false, 0, lost or disconnected]
+    #[arg(long, value_name = "TEXT", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    pub will_payload: Option<String>,
+    /// Member of a JSON payload that identifies the last will
+    #[arg(long, value_name = "NAME", requires = "mqtt", conflicts_with_all = ["amqp", "description"])]
+    pub will_field: Option<String>,
 }
 
 /// The minimum trust level for a thing's unsigned messages.
@@ -112,8 +130,9 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
     account.send(THINGS_ADDRESS, &IThings::setMinTrustLevelCall { thing, minimum }).await?;
     print_field("min trust", description);
     let all: Vec<_> = gateways.iter().map(Address::to_string).collect();
-    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways }).await?;
+    account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing, gateways: gateways.clone() }).await?;
     print_field("gateways", &all.join(", "));
+    tenancy::print_rejections(account, thing, &gateways).await?;
     for consumer in &args.grants {
         let operations = Operation::Read.bit() | Operation::Watch.bit();
         grant(account, thing, *consumer, operations, u64::MAX).await?;
@@ -141,7 +160,9 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
             });
         }
     };
-    let source = BrokerEndpoint { url, property, has_login: args.login, cipher: args.cipher.as_deref() };
+    description::check_will(&args.id, &args.will)?;
+    let (cipher, will) = (args.cipher.as_deref(), Some(&args.will));
+    let source = BrokerEndpoint { url, property, has_login: args.login, cipher, will };
     Ok(description::from_source(&args.id, &source, mapping))
 }
 
@@ -191,7 +212,7 @@ pub(in crate::commands) async fn register_station(
     topic: &str,
     gateway: Option<Address>,
 ) -> Result<(), NodeError> {
-    let source = BrokerEndpoint { url: topic, property: "messages", has_login: false, cipher: None };
+    let source = BrokerEndpoint { url: topic, property: "messages", has_login: false, cipher: None, will: None };
     let thing = register(account, id, description::from_source(id, &source, None)).await?;
     let gateways = match gateway {
         Some(gateway) => vec![gateway],

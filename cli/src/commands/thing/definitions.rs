@@ -5,7 +5,7 @@ use alloy_primitives::B256;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_node::NodeError;
-use pervade_semantics::{Error, Format, Mapping, Model, Property, ValueKind};
+use pervade_semantics::{Error, Format, Mapping, Property, SemanticModel, ValueKind};
 use std::path::Path;
 
 /// Defines the mapping in `file` and its model if they do not exist yet. Returns the mapping ID.
@@ -32,7 +32,7 @@ pub(in crate::commands) async fn define_text(
     program: &[u8],
 ) -> Result<B256, NodeError> {
     let invalid = |error: Error| NodeError::Mapping { file: name.into(), reason: error.to_string() };
-    let model = Model::parse(model).map_err(invalid)?;
+    let model = SemanticModel::parse(model).map_err(invalid)?;
     let mapping = Mapping::compile(&model, Format::Json, program).map_err(invalid)?;
     define_compiled(account, name, &mapping, program.to_vec()).await
 }
@@ -78,7 +78,8 @@ pub(super) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, NodeError>
         Some(Property { id, iri, kind: *ValueKind::ALL.get(kind as usize)?, unit, exponent, minimum, maximum })
     };
     let compile = || {
-        let model = Model::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
+        let model =
+            SemanticModel::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
         Mapping::compile(&model, *Format::ALL.get(mapping.format as usize)?, &mapping.program).ok()
     };
     compile().ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))

@@ -1,7 +1,10 @@
 //! Builds Thing Descriptions from command line arguments.
-use super::names::is_fleet;
+use super::{add::WillArgs, names::is_fleet};
 use alloy_primitives::B256;
-use pervade_gateway::{CIPHER_TERM, MAPPING_TERM, Operation, Thing};
+use pervade_contracts::fleet;
+use pervade_gateway::{
+    CIPHER_TERM, MAPPING_TERM, Operation, Thing, WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM,
+};
 use pervade_node::NodeError;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -16,6 +19,8 @@ pub(super) struct BrokerEndpoint<'a> {
     pub(super) has_login: bool,
     /// The encryption format of the telegrams, if any.
     pub(super) cipher: Option<&'a str>,
+    /// The device's last will, if any.
+    pub(super) will: Option<&'a WillArgs>,
 }
 
 /// Builds the description of a thing with one property that is delivered through a broker.
@@ -29,6 +34,14 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
         // Placeholder values may contain spaces too and are never URL-encoded, so use a raw topic filter.
         let (broker, path) = source.url.split_at(split);
         (form["href"], form["mqv:filter"]) = (broker.into(), path[1..].replace("%20", " ").into());
+    }
+    if let Some(WillArgs { will_topic, will_payload, will_field }) = source.will {
+        let terms = [(WILL_TOPIC_TERM, will_topic), (WILL_PAYLOAD_TERM, will_payload), (WILL_FIELD_TERM, will_field)];
+        for (term, value) in terms {
+            if let Some(value) = value {
+                form[term] = value.as_str().into();
+            }
+        }
     }
     let mut property = json!({
         "readOnly": true, "observable": true,
@@ -55,7 +68,7 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
 /// Builds the description that `pervade thing add` or `pervade fleet add` would generate for a URL.
 pub(in crate::commands) fn from_url(url: &str, property: &str) -> String {
     let id = if is_fleet(url) || url.contains('+') { "urn:example:{{THING}}" } else { "urn:example:thing" };
-    from_source(id, &BrokerEndpoint { url, property, has_login: false, cipher: None }, None)
+    from_source(id, &BrokerEndpoint { url, property, has_login: false, cipher: None, will: None }, None)
 }
 
 /// Checks that a URL has the form `SCHEME://broker/name`, with or without TLS, and contains no credentials.
@@ -70,6 +83,22 @@ pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeE
         _ if scheme == "mqtt" => invalid("expected mqtt://broker/topic or mqtts://broker/topic".into()),
         _ => invalid("expected amqp://broker/vhost/queue or amqps://broker/vhost/queue".into()),
     }
+}
+
+/// Checks that the topic of a last will identifies the thing, or each device of the fleet, with the ID `id`.
+pub(super) fn check_will(id: &str, will: &WillArgs) -> Result<(), NodeError> {
+    let Some(topic) = &will.will_topic else { return Ok(()) };
+    let in_topic = fleet::variables("", topic);
+    let reason = if topic.is_empty() || topic.contains("://") {
+        "expected a topic at the broker of --mqtt, such as tele/plug/LWT".to_owned()
+    } else if topic.contains('#') || !is_fleet(id) && (topic.contains('+') || !in_topic.is_empty()) {
+        "may have + and placeholders only for a fleet, and no #".to_owned()
+    } else if let Some(name) = fleet::variables(id, "").into_iter().find(|name| !in_topic.contains(name)) {
+        format!("must have {{{{{name}}}}} in the topic, like the ID")
+    } else {
+        return Ok(());
+    };
+    Err(NodeError::Setting { setting: "will-topic", reason })
 }
 
 const CREDENTIALS_ERROR: &str = "the URL contains a user name or password, but the chain is public: put them under [[credential]] \
@@ -162,12 +191,25 @@ mod tests {
             property: "state",
             has_login: false,
             cipher: None,
+            will: None,
         };
         let description = from_source(ID, &source, Some(mapping));
         check_description(ID, description.as_bytes()).unwrap();
         let thing = Thing::parse(description.as_bytes()).unwrap();
         assert_eq!(thing.subscribable(), [(Operation::ObserveProperty, "state".to_owned())]);
         assert_eq!(thing.mapping(Operation::ObserveProperty, "state"), Some(mapping));
+    }
+
+    #[test]
+    fn will_topic_must_identify_the_device() {
+        let check =
+            |id, topic: &str| check_will(id, &WillArgs { will_topic: Some(topic.into()), ..WillArgs::default() });
+        let fleet = "urn:example:{{N}}";
+        check(ID, "tele/plug/LWT").unwrap();
+        check(fleet, "+/{{N}}/LWT").unwrap();
+        for (id, topic) in [(ID, "tele/+/LWT"), (ID, "{{N}}/LWT"), (ID, "mqtt://b/LWT"), (fleet, "bridge/state")] {
+            assert!(check(id, topic).is_err(), "{topic}");
+        }
     }
 
     #[test]

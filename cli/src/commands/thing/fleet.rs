@@ -155,7 +155,10 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
     }
     match args.mqtt.as_ref().and_then(|url| id_variables.iter().find(|name| !fleet::variables("", url).contains(name)))
     {
-        Some(name) => invalid("mqtt", format!("must have {{{{{name}}}}} in the topic, like the ID")),
+        Some(name) => {
+            let advice = "If the payload names the device, use `pervade thing add` with a mapping that has a `subject`";
+            invalid("mqtt", format!("must have {{{{{name}}}}} in the topic, like the ID. {advice}"))
+        }
         None => Ok(()),
     }
 }

@@ -6,10 +6,11 @@ pub mod fleet;
 mod names;
 mod rejections;
 mod show;
+mod tenancy;
 mod watch;
 
-pub use add::AddArgs;
 pub(super) use add::register_station;
+pub use add::{AddArgs, WillArgs};
 pub(super) use definitions::{define, define_text};
 pub use show::ListArgs;
 
@@ -47,8 +48,14 @@ pub struct NameArgs {
     /// URI of the thing, or its 0x-prefixed on-chain ID
     #[arg(value_name = "THING")]
     pub thing: String,
-    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
 }
 
@@ -67,6 +74,9 @@ pub struct GrantArgs {
     /// Expiry of the grant in Unix seconds [default: never]
     #[arg(long, value_name = "TIME", default_value_t = u64::MAX, hide_default_value = true)]
     pub until: u64,
+    /// Make the grant binding: until it expires, you cannot revoke it, or change, transfer or retire the thing
+    #[arg(long, requires = "until")]
+    pub binding: bool,
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -126,7 +136,14 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
                 let bits = args.operations.iter().fold(0, |bits, operation| bits | operation.bit());
-                grant(&account, thing, args.consumer, bits, args.until).await
+                if !args.binding {
+                    return grant(&account, thing, args.consumer, bits, args.until).await;
+                }
+                let call =
+                    IThings::grantBindingCall { thing, consumer: args.consumer, operations: bits, expiry: args.until };
+                account.send(THINGS_ADDRESS, &call).await?;
+                print_field("granted", &format!("{}  binding until {}", args.consumer, args.until));
+                Ok(())
             }
             ThingCommand::Remove(args) => {
                 let account = Account::open(&args.account).await?;

@@ -4,14 +4,17 @@ use super::{definitions, names::Log};
 use crate::remote::Remote;
 use alloy_primitives::{B256, Bytes, U64};
 use alloy_sol_types::{SolCall, SolEvent};
-use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{ISemantics, IThings};
 use pervade_gateway::service::rejection_reason;
 use pervade_node::NodeError;
-use pervade_semantics::{Mapping, WorkCounter};
+use pervade_semantics::{Error, EventTime, Mapping, WorkCounter};
 use serde::Deserialize;
 use serde_json::json;
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    time::UNIX_EPOCH,
+};
 
 /// The maximum number of payload characters to show.
 const PAYLOAD_CHARS_MAX: usize = 80;
@@ -21,7 +24,8 @@ const PAYLOAD_CHARS_MAX: usize = 80;
 pub(super) async fn between(
     node: &Remote,
     thing: B256,
-    (from, to): (u64, u64),
+    from: u64,
+    to: u64,
     has_values: bool,
 ) -> Result<Vec<String>, NodeError> {
     let mut kinds = vec![ISemantics::ValueRejected::SIGNATURE_HASH, IThings::MessageRejected::SIGNATURE_HASH];
@@ -84,10 +88,12 @@ async fn messages(node: &Remote, hash: B256) -> Result<Vec<IThings::Message>, No
 }
 
 fn reasons(mapping: &Mapping, message: &IThings::Message) -> Vec<String> {
-    let decoded = match mapping.read(message.thing, &message.payload, message.observedAtMs, &mut WorkCounter::default())
-    {
+    // The block is new, so the host's clock is close enough to its time to recognize a clock that was reset.
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_mul(1_000);
+    let time = EventTime::of_message(message.observedAtMs, now_ms);
+    let decoded = match mapping.read_message(message.thing, &message.payload, time, &mut WorkCounter::default()) {
         Ok(decoded) => decoded,
-        Err(error) => return vec![format!("message rejected: {error}")],
+        Err(error) => return vec![format!("message rejected: {}", with_advice(&error))],
     };
     if decoded.observations.is_empty() && decoded.rejected.is_empty() {
         let text = std::str::from_utf8(&message.payload).ok().filter(|text| !text.contains(char::is_control));
@@ -95,13 +101,14 @@ fn reasons(mapping: &Mapping, message: &IThings::Message) -> Vec<String> {
         let text: String = text.chars().take(PAYLOAD_CHARS_MAX).collect();
         return vec![format!("no value: the mapping decodes nothing from {text}; see `pervade mapping run --explain`")];
     }
-    let ahead_ms =
-        decoded.observations.iter().map(|observation| observation.time_ms.saturating_sub(message.observedAtMs)).max();
-    let ahead = ahead_ms.filter(|ms| *ms > OBSERVED_AHEAD_MS_MAX).map(|ms| {
-        format!(
-            "value rejected: its time is {} s in the future; check the device's clock and the mapping's `zone`",
-            ms / 1_000
-        )
-    });
-    decoded.rejected.iter().map(|rejection| format!("value rejected: {}", rejection.reason)).chain(ahead).collect()
+    decoded.rejected.iter().map(|rejection| format!("value rejected: {}", with_advice(&rejection.reason))).collect()
+}
+
+fn with_advice(error: &Error) -> String {
+    match error {
+        Error::TimeAhead { .. } | Error::TimeTooOld { .. } => {
+            format!("{error}; check the device's clock and the mapping's `zone`")
+        }
+        _ => error.to_string(),
+    }
 }

@@ -1,10 +1,15 @@
 //! `pervade thing list` and `pervade thing show`.
 use super::{NameArgs, Operation, names, node, print_field, watch};
 use crate::remote::Remote;
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, U64};
 use clap::Args;
 use pervade_gateway::Thing as Description;
 use pervade_node::NodeError;
+use pervade_rpc_types::{ObservationPage, TimeSource};
+use serde_json::json;
+
+/// The number of recent observations in which `show` looks for replaced times.
+const RECENT_OBSERVATIONS: u64 = 100;
 
 /// Arguments of `pervade thing list`.
 #[derive(Debug, Args)]
@@ -12,8 +17,14 @@ pub struct ListArgs {
     /// Only list the things of this owner
     #[arg(long, value_name = "ADDRESS")]
     pub owner: Option<Address>,
-    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces
-    #[arg(long, env = "PERVADE_RPC", value_name = "URL", default_value = "http://127.0.0.1:8545")]
+    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
     pub rpc: String,
 }
 
@@ -62,7 +73,27 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     }
     let gateway_problems = watch::gateway_problems(&node, thing.fleet.unwrap_or(name)).await?;
     gateway_problems.new_since(&Default::default()).iter().for_each(|line| print_field("problem", line));
+    if let Some(problem) = time_problem(&node, name).await {
+        print_field("problem", &problem);
+    }
     Ok(name)
+}
+
+/// Describes the thing's recent observations whose time was replaced, if there are any and the node has an index.
+async fn time_problem(node: &Remote, thing: B256) -> Option<String> {
+    let limit = U64::from(RECENT_OBSERVATIONS);
+    let filter = json!({ "source": thing, "fromBlock": "0x0", "order": "newestFirst", "limit": limit });
+    let ObservationPage { observations, .. } = node.call("pervade_getObservations", json!([filter])).await.ok()?;
+    let replaced: Vec<_> =
+        observations.iter().filter(|entry| entry.observation.time_source == TimeSource::Fallback).collect();
+    let block: u64 = replaced.first()?.block_number.to();
+    Some(format!(
+        "{} of the last {} values, most recently in block {block}: {}. Check the device's clock, and the mapping with \
+         `pervade mapping run`",
+        replaced.len(),
+        observations.len(),
+        watch::FALLBACK_REMARK
+    ))
 }
 
 /// Explains what a minimum trust level means for a thing's messages.

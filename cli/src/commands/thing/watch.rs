@@ -5,18 +5,20 @@ use alloy_primitives::{B256, U64};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
-use pervade_gateway::{MAPPING_TERM, Thing};
+use pervade_gateway::{MAPPING_TERM, Tenants, Thing};
 use pervade_node::NodeError;
-use pervade_rpc_types::{GatewayStatus, KeyType, ObservationEntry, ObservationPage};
+use pervade_rpc_types::{GatewayStatus, KeyType, ObservationEntry, ObservationPage, TimeSource};
+use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(250);
-const DAY_SECONDS: u64 = 86_400;
+/// The explanation of [`TimeSource::Fallback`].
+pub(super) const FALLBACK_REMARK: &str = "the device's time is missing or implausible, so the arrival time is used";
 
 /// The problems that the node's embedded gateway reports for a thing.
 #[derive(Default, PartialEq)]
@@ -27,6 +29,8 @@ pub(super) struct GatewayProblems {
     subscription_errors: BTreeMap<String, String>,
     /// The URIs of a fleet's devices that are not enrolled.
     waiting: BTreeSet<String>,
+    /// The reason why the gateway does not serve the thing's owner, or holds it back.
+    tenant: Option<String>,
 }
 
 /// Prints each observation with its time and trust level until interrupted.
@@ -58,28 +62,29 @@ pub(super) async fn run(args: &NameArgs) -> Result<(), NodeError> {
             continue;
         }
         let things = match is_fleet {
-            true => active_instances(&node, thing, (next, head), &mut instances).await?,
+            true => active_instances(&node, thing, next, head, &mut instances).await?,
             false => vec![(thing, String::new())],
         };
         for (thing, label) in things {
-            lines(&node, thing, (next, head)).await?.iter().for_each(|line| println!("{label}{line}"));
+            lines(&node, thing, next, head).await?.iter().for_each(|line| println!("{label}{line}"));
         }
         next = head.saturating_add(1);
     }
 }
 
 /// Returns the output lines for a thing's observations, rejections and presence changes in a block range.
-async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec<String>, NodeError> {
+async fn lines(node: &Remote, thing: B256, from: u64, to: u64) -> Result<Vec<String>, NodeError> {
     let (mut lines, mut cursor) = (Vec::new(), None);
     loop {
         let filter =
             json!({ "source": thing, "fromBlock": U64::from(from), "toBlock": U64::from(to), "cursor": cursor });
         let page: ObservationPage = node.call("pervade_getObservations", json!([filter])).await?;
-        lines.extend(page.observations.iter().map(line));
+        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_mul(1_000);
+        lines.extend(page.observations.iter().map(|entry| line(entry, now_ms)));
         cursor = page.next;
         if cursor.is_none() {
             let has_values = !lines.is_empty();
-            lines.extend(rejections::between(node, thing, (from, to), has_values).await?);
+            lines.extend(rejections::between(node, thing, from, to, has_values).await?);
             let topics = [IThings::PresenceChanged::SIGNATURE_HASH, thing];
             let filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "fromBlock": U64::from(from), "toBlock": U64::from(to) });
             for log in node.call::<Vec<names::Log>>("eth_getLogs", json!([filter])).await? {
@@ -95,7 +100,8 @@ async fn lines(node: &Remote, thing: B256, (from, to): (u64, u64)) -> Result<Vec
 async fn active_instances(
     node: &Remote,
     fleet: B256,
-    (from, to): (u64, u64),
+    from: u64,
+    to: u64,
     labels: &mut BTreeMap<B256, Option<String>>,
 ) -> Result<Vec<(B256, String)>, NodeError> {
     let kinds = [
@@ -135,7 +141,18 @@ fn advice(description: &str) -> Option<&'static str> {
 
 pub(super) async fn gateway_problems(node: &Remote, thing: B256) -> Result<GatewayProblems, NodeError> {
     let status: Option<GatewayStatus> = node.call("pervade_gatewayStatus", json!([])).await?;
-    Ok(GatewayProblems::from_status(&status.unwrap_or_default(), thing))
+    let Some(status) = status else { return Ok(GatewayProblems::default()) };
+    let mut problems = GatewayProblems::from_status(&status, thing);
+    if let Some(registered) = names::get(node, thing).await?
+        && registered.gateways.contains(&status.account)
+    {
+        problems.tenant = match status.tenant_of(registered.owner) {
+            Some(tenant) => Some(tenant.problem.clone()).filter(|problem| !problem.is_empty()),
+            // A thing with subscriptions already has this reason as a subscription error.
+            None => problems.subscription_errors.is_empty().then(|| Tenants::not_a_tenant(registered.owner).reason),
+        };
+    }
+    Ok(problems)
 }
 
 impl GatewayProblems {
@@ -148,6 +165,7 @@ impl GatewayProblems {
             waiting: waiting.map(|device| device.id.clone()).collect(),
             rejections: rejections.map(|rejection| (rejection.reason.clone(), rejection.messages)).collect(),
             subscription_errors: errors.map(|error| (error.affordance.clone(), error.reason.clone())).collect(),
+            tenant: None,
         }
     }
 
@@ -163,25 +181,34 @@ impl GatewayProblems {
             subscription_errors.map(|(name, reason)| format!("the gateway cannot subscribe to {name}: {reason}"));
         subscription_errors
             .chain(rejections.map(|(reason, messages)| format!("message rejected ({messages} so far): {reason}")))
+            .chain(self.tenant.clone().filter(|_| self.tenant != before.tenant))
             .collect()
     }
 }
 
-/// Formats an observation with its time, property, value and trust level.
-fn line(entry: &ObservationEntry) -> String {
+/// Formats an observation with its time, property, value and trust level. The date is included unless it is that of
+/// `now_ms`, and the subject unless it is the thing itself.
+fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     let observation = &entry.observation;
-    let second = (observation.time_ms.to::<u64>() / 1_000) % DAY_SECONDS;
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
+    let timestamp = write_rfc3339(observation.time_ms.to());
+    let (date, time) = timestamp.split_once('T').unwrap_or_default();
+    let time = time.split('.').next().unwrap_or_default();
+    let date = if write_rfc3339(now_ms).starts_with(date) { String::new() } else { format!("{date} ") };
+    let subject = match observation.subject == entry.source {
+        true => String::new(),
+        false => format!("  subject {}", observation.subject),
+    };
+    let remark = match observation.time_source {
+        TimeSource::Fallback => format!("  [{FALLBACK_REMARK}]"),
+        TimeSource::Payload | TimeSource::Message => String::new(),
+    };
     let property = observation.iri.clone().unwrap_or_else(|| observation.property.to_string());
     let trust_level = match (entry.trust_level, entry.gateway) {
         (Some(_), Some(gateway)) => format!("  (gateway {gateway:#x})"),
         (Some(trust_level), None) => format!("  ({trust_level})"),
         _ => String::new(),
     };
-    format!(
-        "{hour:02}:{minute:02}:{second:02} UTC  {property}  {} {}{trust_level}",
-        observation.value, observation.unit
-    )
+    format!("{date}{time} UTC  {property}  {} {}{subject}{trust_level}{remark}", observation.value, observation.unit)
 }
 
 #[cfg(test)]
@@ -231,6 +258,24 @@ mod tests {
         let gateway = alloy_primitives::Address::with_last_byte(1);
         let trust_level = Some(pervade_rpc_types::TrustLevel::Gateway);
         let entry = ObservationEntry { trust_level, gateway: Some(gateway), observation, ..Default::default() };
-        assert_eq!(line(&entry), format!("22:13:20 UTC  urn:t  21.5 Cel  (gateway {gateway:#x})"));
+        assert_eq!(line(&entry, 1_700_000_009_000), format!("22:13:20 UTC  urn:t  21.5 Cel  (gateway {gateway:#x})"));
+    }
+
+    #[test]
+    fn line_shows_other_date_other_subject_and_replaced_time() {
+        let subject = B256::repeat_byte(7);
+        let observation = pervade_rpc_types::ObservedValue {
+            subject,
+            iri: Some("urn:t".into()),
+            value: serde_json::value::to_raw_value(&25).unwrap(),
+            unit: "Cel".into(),
+            time_ms: U64::from(4_000),
+            time_source: TimeSource::Fallback,
+            ..Default::default()
+        };
+        assert_eq!(
+            line(&ObservationEntry { observation, ..Default::default() }, 86_400_000),
+            format!("1970-01-01 00:00:04 UTC  urn:t  25 Cel  subject {subject}  [{FALLBACK_REMARK}]")
+        );
     }
 }

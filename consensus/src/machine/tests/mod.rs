@@ -13,7 +13,7 @@ use crate::{
     StartHeight, Topic, VoteKind,
     files::RecoveredState,
     gossip::{GossipMessage, Polka},
-    notice::{Notice, SigningDisabledReason, Step},
+    notice::{Notice, RoundStep, SigningDisabledReason},
     parts::PartsHeader,
     sign_state::{BlockAtRound, SignState, SignedStep},
     signing::digest,
@@ -184,7 +184,7 @@ fn persists_lock_and_valid_block_before_precommit() {
 fn disables_signing_when_wal_is_behind_sign_state() {
     let locked = Some(BlockAtRound { round: 0, block_hash: block().0 });
     let signing = SignState { height: HEIGHT, step: SignedStep::Precommit, locked, ..SignState::default() };
-    let records = vec![WalEntry::Timeout { step: Step::Propose, round: 0 }.encoded()];
+    let records = vec![WalEntry::Timeout { step: RoundStep::Propose, round: 0 }.encoded()];
     let wal = RecoveredWal { height: HEIGHT, records, torn_bytes: 0, is_corrupt: false };
     let harness = Harness::after(RecoveredState { wal, signing: Some(signing) });
     let expected = Notice::SigningDisabled { height: HEIGHT, reason: SigningDisabledReason::WalBehindSignState };
@@ -273,6 +273,8 @@ fn polka_overrides_timestamp_and_beneficiary_rules() {
 
 #[test]
 fn timestamp_window_is_inclusive() {
+    let offset_outside_window =
+        |timestamp_s, local_ms| offset_outside_window(timestamp_s, local_ms, PROPOSAL_AGE_MS_MAX);
     let local_ms = NOW_S * 1_000;
     assert_eq!(offset_outside_window(NOW_S, local_ms + PROPOSAL_AGE_MS_MAX), None);
     assert_eq!(

@@ -7,6 +7,7 @@ use super::{
     response::GatewayResponse,
     rotation::{self, AttemptWindow},
 };
+use crate::Tenant;
 use alloy_primitives::{Address, Bytes};
 use std::{collections::BTreeSet, time::Instant};
 
@@ -36,6 +37,8 @@ pub(crate) enum JobAction {
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) request: ThingRequest,
+    /// The tenant whose access, budget and share the request uses. It is set on admission.
+    pub(crate) tenant: Tenant,
     own: Address,
     responses: Responses,
     proved: Option<Report>,
@@ -55,6 +58,7 @@ impl Job {
     pub(crate) fn new(request: ThingRequest, own: Address) -> Self {
         Self {
             request,
+            tenant: Tenant::Anyone,
             own,
             responses: Responses::new(),
             proved: None,

@@ -1,9 +1,13 @@
 //! The queue of device messages that are waiting to be published. A message is acknowledged to its broker only after
 //! the chain has included or permanently rejected it.
+mod tenants;
+
+pub(crate) use tenants::Mailboxes;
+
 use super::{
     limits::{
-        BATCH_BYTES_MAX, CONFLICTS_MAX, FUTURE_RETRY_DELAY, MAILBOX_MAX, QUORUM_MESSAGES_MAX, REJECTED_RETRY_DELAY,
-        REJECTIONS_MAX, TAKEOVER,
+        BATCH_BYTES_MAX, CONFLICTS_MAX, FUTURE_RETRY_DELAY, QUORUM_MESSAGES_MAX, REJECTED_RETRY_DELAY, REJECTIONS_MAX,
+        TAKEOVER,
     },
     outages::GapStart,
     rotation,
@@ -11,7 +15,7 @@ use super::{
 use crate::AckHandle;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use pervade_chainspec::params::BATCH_MESSAGES_MAX;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, OFFLINE_MAPPING};
 use std::{
     collections::{BTreeMap, VecDeque},
     time::{Duration, Instant},
@@ -118,11 +122,6 @@ impl Mailbox {
         self.queue.len()
     }
 
-    /// Returns the remaining capacity. Messages that do not fit wait at their source.
-    pub(crate) fn capacity(&self) -> usize {
-        MAILBOX_MAX.saturating_sub(self.queue.len())
-    }
-
     /// Queues a device-signed message. `rank` is this gateway's position in the rotation for the message.
     pub(crate) fn put(
         &mut self,
@@ -215,6 +214,17 @@ impl Mailbox {
     /// Returns a queued message.
     pub(crate) fn message(&self, key: MessageKey) -> Option<&IThings::Message> {
         self.queue.get(&key).map(|entry| &entry.message)
+    }
+
+    /// Returns the arrival time of a message that this gateway attests.
+    pub(crate) fn arrival_time_mut(&mut self, key: MessageKey) -> Option<&mut u64> {
+        let entry = self.queue.get_mut(&key).filter(|entry| entry.attested_hash.is_some())?;
+        Some(&mut entry.message.observedAtMs)
+    }
+
+    /// Returns whether a death certificate of the same thing is queued before a message.
+    pub(crate) fn has_death_before(&self, key: MessageKey) -> bool {
+        self.queue.range((key.0, 0)..key).any(|(_, entry)| entry.message.mappingId == OFFLINE_MAPPING)
     }
 
     /// Returns the thing or fleet whose settings apply to a message.

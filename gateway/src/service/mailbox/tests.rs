@@ -1,5 +1,9 @@
 use super::*;
-use crate::subscription::{AckWindow, Settlement};
+use crate::{
+    Tenant,
+    service::limits::MAILBOX_MAX,
+    subscription::{AckWindow, Settlement},
+};
 
 const THING: B256 = B256::repeat_byte(1);
 
@@ -152,15 +156,16 @@ fn enforces_batch_count_and_size_limits() {
 
 #[test]
 fn enforces_capacity_limit() {
-    let mut fixture = MailboxFixture::new();
+    let (mut mailboxes, mut broker) = (Mailboxes::default(), AckWindow::new());
     let limit = u64::try_from(MAILBOX_MAX).unwrap();
     for sequence in 0..limit {
-        assert!(fixture.mailbox.capacity() > 0);
-        fixture.put(message(sequence, 1), false);
+        assert!(mailboxes.capacity() > 0);
+        let ack_handle = broker.put(bytes::Bytes::new(), None).ack_handle;
+        mailboxes.of(Tenant::Anyone).put(message(sequence, 1), ack_handle, 0, Instant::now(), false);
     }
-    assert_eq!(fixture.mailbox.capacity(), 0);
-    fixture.mailbox.published((THING, 0));
-    assert!(fixture.mailbox.capacity() > 0);
+    assert_eq!(mailboxes.capacity(), 0);
+    mailboxes.published((THING, 0));
+    assert!(mailboxes.capacity() > 0);
 }
 
 #[tokio::test]

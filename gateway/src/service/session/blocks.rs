@@ -41,10 +41,12 @@ impl Session {
         let balance = self.chain.balance(state.own).await?;
         self.status.update(|status| status.balance = balance);
         for purpose in self.transactions.advance(&self.chain, &self.head).await? {
-            if let TransactionPurpose::Publish(keys) = purpose {
-                state.mailbox.requeue(&keys, Instant::now());
+            if let TransactionPurpose::Publish(tenant, keys) = purpose {
+                state.mailbox.of(tenant).requeue(&keys, Instant::now());
             }
         }
+        self.settle_gas(state).await?;
+        state.ownership.keep_up(&self.chain, to).await?;
         if self.has_more && state.jobs.len() < JOBS_MAX / 2 {
             self.list_requests(state).await?;
         } else if self.has_more {
@@ -65,6 +67,7 @@ impl Session {
             IThings::ThingRegistered::SIGNATURE_HASH,
             IThings::Enrolled::SIGNATURE_HASH,
             IThings::ThingUpdated::SIGNATURE_HASH,
+            IThings::ThingTransferred::SIGNATURE_HASH,
             IThings::KeyRotated::SIGNATURE_HASH,
             IThings::GatewaysAssigned::SIGNATURE_HASH,
             IThings::ThingRetired::SIGNATURE_HASH,
@@ -76,11 +79,14 @@ impl Session {
             };
             match kind {
                 IThings::Requested::SIGNATURE_HASH => {
-                    if let Some(request) = self.chain.request(subject.into()).await? {
-                        self.admit_request(state, request);
-                    }
+                    let request = self.chain.request(subject.into()).await?;
+                    self.admit_requests(state, request.into_iter().collect()).await?;
                 }
-                IThings::StatusChanged::SIGNATURE_HASH => status_changed(state, subject.into(), &log),
+                IThings::StatusChanged::SIGNATURE_HASH => status_changed(self, state, subject.into(), &log),
+                IThings::ThingTransferred::SIGNATURE_HASH => {
+                    self.on_transferred(state, subject);
+                    changed.insert(subject);
+                }
                 IThings::Published::SIGNATURE_HASH => {
                     if state.mailbox.published((subject, sequence(&log))) {
                         count_messages("published", 1);
@@ -108,18 +114,24 @@ impl Session {
         Ok(true)
     }
 
-    fn on_rejected(&self, state: &mut ServiceState, thing: B256, log: &ThingsLog) {
+    fn on_rejected(&mut self, state: &mut ServiceState, thing: B256, log: &ThingsLog) {
         // Only trust rejections in our own transactions. Anyone can cause a rejection by submitting a forgery with the
         // same sequence number.
-        if !self.transactions.is_own(log.transaction_hash) {
+        let Some(&TransactionPurpose::Publish(tenant, _)) = self.transactions.purpose(log.transaction_hash) else {
             return;
-        }
+        };
+        let mailbox = state.mailbox.of(tenant);
         let Ok(rejection) = IThings::MessageRejected::abi_decode_data(&log.data) else { return };
         let (code, sequence) = (rejection.0, sequence(log));
-        let source = state.mailbox.source((thing, sequence));
-        match state.mailbox.on_chain_rejection((thing, sequence), code, Instant::now()) {
+        let source = mailbox.source((thing, sequence));
+        match mailbox.on_chain_rejection((thing, sequence), code, Instant::now()) {
             RejectionHandling::Unknown => {}
-            RejectionHandling::TooEarly => count_messages("too-early", 1),
+            RejectionHandling::TooEarly => {
+                count_messages("too-early", 1);
+                if let Some(arrival_ms) = mailbox.arrival_time_mut((thing, sequence)) {
+                    *arrival_ms = self.clock.correct_arrival(Instant::now()).min(*arrival_ms);
+                }
+            }
             RejectionHandling::Permanent => {
                 count_messages("rejected-on-chain", 1);
                 state.rejections.count(source, rejection_reason(code), &self.status, Instant::now());
@@ -146,7 +158,7 @@ fn sequence(log: &ThingsLog) -> u64 {
     log.topics.get(2).map(|topic| U256::from_be_bytes(topic.0).saturating_to()).unwrap_or_default()
 }
 
-fn status_changed(state: &mut ServiceState, id: U256, log: &ThingsLog) {
+fn status_changed(session: &Session, state: &mut ServiceState, id: U256, log: &ThingsLog) {
     let status = log.topics.get(2).map(|topic| U256::from_be_bytes(topic.0).saturating_to::<u8>());
     match status.map(IThings::Status::try_from) {
         Some(Ok(IThings::Status::Pending)) => {}
@@ -155,8 +167,10 @@ fn status_changed(state: &mut ServiceState, id: U256, log: &ThingsLog) {
                 job.request.status = RequestStatus::Queued;
             }
         }
-        _ => {
-            state.jobs.remove(&id);
+        status => {
+            if let (Some(job), Some(Ok(IThings::Status::Expired))) = (state.jobs.remove(&id), status) {
+                session.note_if_held_back(&state.usage, id, job.tenant);
+            }
             state.evicted.forget(id);
         }
     }

@@ -5,41 +5,47 @@
 //! for in the `GatewayAttested` logs.
 use super::{ServiceState, Session};
 use crate::{
-    GatewayError,
+    GatewayError, Tenant,
     service::{
         chain::{PayloadComparison, ThingsLog, TrustLevel},
         limits::{ATTESTATION_SEARCH_BLOCKS_MAX, DEDUP_AFTER_START, UNACKNOWLEDGED_BLOCKS},
-        mailbox::{DuplicateRisk, MessageKey},
+        mailbox::{DuplicateRisk, Mailbox, MessageKey},
         outages::GapStart,
         status::count_messages,
+        subscriptions::ONLINE_PAYLOAD,
     },
 };
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, OFFLINE_MAPPING};
 use std::{ops::RangeInclusive, time::Instant};
 
 impl Session {
     /// Removes the messages of the next batch that are already on chain. Signed messages are checked in a single call.
-    pub(super) async fn drop_duplicates(&mut self, state: &mut ServiceState, now: Instant) -> Result<(), GatewayError> {
-        let candidates = state.mailbox.possible_duplicates(now);
+    pub(super) async fn drop_duplicates(
+        &mut self,
+        state: &mut ServiceState,
+        tenant: Tenant,
+        now: Instant,
+    ) -> Result<(), GatewayError> {
+        let Some(mailbox) = state.mailbox.get(tenant) else { return Ok(()) };
+        let candidates = mailbox.possible_duplicates(now);
         if candidates.is_empty() {
             return Ok(());
         }
-        let is_signed =
-            |key: &MessageKey| state.mailbox.message(*key).is_some_and(|message| !message.signature.is_empty());
+        let is_signed = |key: &MessageKey| mailbox.message(*key).is_some_and(|message| !message.signature.is_empty());
         let (signed, attested): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|(key, _)| is_signed(key));
         let signed: Vec<MessageKey> = signed.into_iter().map(|(key, _)| key).collect();
         let mut known = self.chain.are_published(&signed).await?;
         for (key, duplicate_risk) in &attested {
-            known.push(self.is_duplicate_attestation(state, *key, *duplicate_risk).await?);
+            known.push(self.is_duplicate_attestation(state, mailbox, *key, *duplicate_risk).await?);
         }
         for (key, is_known) in signed.into_iter().chain(attested.into_iter().map(|(key, _)| key)).zip(known) {
             if is_known {
-                state.mailbox.published(key);
+                state.mailbox.of(tenant).published(key);
                 count_messages("duplicate", 1);
             } else {
-                state.mailbox.mark_new(key);
+                state.mailbox.of(tenant).mark_new(key);
             }
         }
         Ok(())
@@ -85,12 +91,19 @@ impl Session {
     async fn is_duplicate_attestation(
         &mut self,
         state: &ServiceState,
+        mailbox: &Mailbox,
         key: MessageKey,
         duplicate_risk: DuplicateRisk,
     ) -> Result<bool, GatewayError> {
-        let Some(message) = state.mailbox.message(key) else { return Ok(false) };
+        let Some(message) = mailbox.message(key) else { return Ok(false) };
         let (thing, payload) = (key.0, keccak256(&message.payload));
         if duplicate_risk == DuplicateRisk::Retained {
+            if message.mappingId == OFFLINE_MAPPING {
+                return self.is_last_reported_offline(thing).await;
+            }
+            if *message.payload == ONLINE_PAYLOAD {
+                return Ok(!mailbox.has_death_before(key) && !self.is_last_reported_offline(thing).await?);
+            }
             match self.chain.compare(message.mappingId, key.0, &message.payload).await? {
                 PayloadComparison::Unreadable => {}
                 PayloadComparison::Same { .. } => return Ok(true),
@@ -108,8 +121,8 @@ impl Session {
             DuplicateRisk::Outage(since) => Some(since),
             // The check below already covers the attestations of all gateways.
             DuplicateRisk::Retained => None,
-            DuplicateRisk::Sent => self.outage_start(state, state.mailbox.source(key), None),
-            DuplicateRisk::Redelivered(missed) => self.outage_start(state, state.mailbox.source(key), missed),
+            DuplicateRisk::Sent => self.outage_start(state, mailbox.source(key), None),
+            DuplicateRisk::Redelivered(missed) => self.outage_start(state, mailbox.source(key), missed),
         };
         if !matches!(duplicate_risk, DuplicateRisk::Outage(_))
             && self.is_attested_before(state.own, key, payload, duplicate_risk).await?
@@ -119,6 +132,23 @@ impl Session {
         match by_others {
             Some(since) => self.is_attested_by_others(state.own, thing, payload, since).await,
             None => Ok(false),
+        }
+    }
+
+    /// Returns whether a thing's most recent presence report is a death certificate.
+    ///
+    /// This differs from `isOffline` for a device that never replaces its retained will. Its later data must not be
+    /// overruled by the same will whenever the gateway reconnects.
+    async fn is_last_reported_offline(&self, thing: B256) -> Result<bool, GatewayError> {
+        let last_block = |payload: B256| async move {
+            let range = search_start(self.processed_block)..=self.processed_block;
+            let logs = self.attestation_logs(range, thing, Some(payload), None).await?;
+            Ok::<_, GatewayError>(logs.iter().rfind(|log| took_effect(log)).map(|log| log.block_number))
+        };
+        let Some(death) = last_block(keccak256(b"")).await? else { return Ok(false) };
+        match last_block(keccak256(ONLINE_PAYLOAD)).await? {
+            Some(online) if online == death => self.chain.view(&IThings::isOfflineCall { thing }).await,
+            online => Ok(online < Some(death)),
         }
     }
 

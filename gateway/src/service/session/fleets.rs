@@ -7,18 +7,19 @@
 //! ```
 use super::{ServiceState, Session, TransactionPurpose, sending::TransactionLabel};
 use crate::{
-    GatewayError,
+    GatewayError, Tenant,
     service::{
         limits::{ENROLL_TIME, INSTANCES_MAX},
         status::{WaitingDevice, count_messages},
         subscriptions::{FleetTemplate, ReceivedMessage},
         transactions::Call,
+        usage::Usage,
     },
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, ENROLL_INSTANCES_MAX};
-use pervade_contracts::{IThings, OFFLINE_MAPPING, fleet};
+use pervade_contracts::{IThings, fleet};
 use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
@@ -43,6 +44,7 @@ pub(super) struct Fleets {
 
 struct PendingEnrollment {
     device: WaitingDevice,
+    tenant: Tenant,
     since: Instant,
     is_sent: bool,
     messages: Vec<ReceivedMessage>,
@@ -73,15 +75,17 @@ impl Fleets {
         messages.into_iter().rev().for_each(|message| self.arrived.push_front((message, device.id.clone())));
     }
 
-    /// Returns the next `enroll` call, which covers devices of one fleet that have not been submitted yet.
-    fn next_enrollment(&self) -> Option<(Vec<B256>, IThings::enrollCall)> {
-        let mut unsent = self.enrollments.iter().filter(|(_, pending)| !pending.is_sent).peekable();
-        let fleet = unsent.peek()?.1.device.fleet;
+    /// Returns the next `enroll` call, which covers devices of one fleet that have not been submitted yet, and
+    /// the tenant that pays for it.
+    fn next_enrollment(&self, usage: &Usage) -> Option<(Tenant, Vec<B256>, IThings::enrollCall)> {
+        let is_due = |pending: &PendingEnrollment| !pending.is_sent && usage.has_budget(pending.tenant);
+        let mut unsent = self.enrollments.iter().filter(|(_, pending)| is_due(pending)).peekable();
+        let (fleet, tenant) = unsent.peek().map(|(_, pending)| (pending.device.fleet, pending.tenant))?;
         let same_fleet = unsent.filter(|(_, pending)| pending.device.fleet == fleet).take(ENROLL_INSTANCES_MAX);
         let (things, instances) = same_fleet
             .map(|(thing, pending)| (*thing, pending.device.values.values().cloned().collect::<Vec<_>>()))
             .unzip();
-        Some((things, IThings::enrollCall { fleet, instances }))
+        Some((tenant, things, IThings::enrollCall { fleet, instances }))
     }
 
     /// Invalidates the state of all devices.
@@ -128,7 +132,7 @@ impl Session {
             if let Some(pending) = fleets.enrollments.get_mut(&arrived.thing) {
                 pending.messages.push(arrived);
                 fleets.held = fleets.held.saturating_add(1);
-            } else if instance.fleet.is_zero() && arrived.mapping == OFFLINE_MAPPING {
+            } else if instance.fleet.is_zero() && arrived.presence.is_some() {
                 arrived.ack_handle.accept();
             } else if instance.fleet.is_zero() {
                 let values: BTreeMap<_, _> = arrived.variables.iter().cloned().collect();
@@ -140,7 +144,13 @@ impl Session {
                     fleets.held = fleets.held.saturating_add(1);
                     fleets.enrollments.insert(
                         arrived.thing,
-                        PendingEnrollment { device, since: now, is_sent: false, messages: vec![arrived] },
+                        PendingEnrollment {
+                            device,
+                            tenant: feed.tenant,
+                            since: now,
+                            is_sent: false,
+                            messages: vec![arrived],
+                        },
                     );
                 } else {
                     self.mark_waiting(arrived.thing, device, vec![arrived]);
@@ -183,6 +193,12 @@ impl Session {
     }
 
     async fn enroll(&mut self, state: &mut ServiceState, now: Instant) -> Result<(), GatewayError> {
+        // An enrollment does not time out while it waits for its tenant's budget.
+        for pending in state.fleets.enrollments.values_mut() {
+            if !pending.is_sent && !state.usage.has_budget(pending.tenant) {
+                pending.since = now;
+            }
+        }
         let is_expired =
             |_: &B256, pending: &mut PendingEnrollment| now.saturating_duration_since(pending.since) >= ENROLL_TIME;
         for (thing, PendingEnrollment { device, messages, .. }) in state.fleets.enrollments.extract_if(.., is_expired) {
@@ -190,11 +206,11 @@ impl Session {
             self.mark_waiting(thing, device, messages);
         }
         while self.transactions.has_capacity()
-            && let Some((things, call)) = state.fleets.next_enrollment()
+            && let Some((tenant, things, call)) = state.fleets.next_enrollment(&state.usage)
         {
             let gas = INSTANCE_GAS.saturating_mul(things.len() as u64).saturating_add(ENROLL_GAS);
             let call = Call::things(call.abi_encode().into(), Some(gas));
-            let label = TransactionLabel { kind: "devices", id: U256::from(things.len()) };
+            let label = TransactionLabel { kind: "devices", id: U256::from(things.len()), tenant };
             if !self.transact(state, call, TransactionPurpose::Enroll, label).await? {
                 break;
             }

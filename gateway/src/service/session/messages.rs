@@ -1,10 +1,10 @@
 //! Receives device messages and publishes them in batches.
 use super::{ServiceState, Session, TransactionPurpose, sending::TransactionLabel, signatures::SignedMessage};
 use crate::{
-    Delivery, GatewayError,
+    Delivery, GatewayError, Presence, Tenant,
     service::{
         chain::{BUSY, TrustLevel},
-        clock::host_seconds,
+        clock::{host_milliseconds, host_seconds},
         envelope,
         funds::FundsMonitor,
         limits::{FUTURE_MAX, PUBLISH_TIME, QUORUM_MESSAGE_GAS},
@@ -18,7 +18,7 @@ use crate::{
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{BATCH_MESSAGES_MAX, PAYLOAD_BYTES_MAX, THINGS_ADDRESS};
-use pervade_contracts::{IThings, OFFLINE_MAPPING};
+use pervade_contracts::IThings;
 use std::time::{Duration, Instant};
 
 /// The rejection reason for a message whose timestamp is too far in the future.
@@ -44,14 +44,14 @@ impl Session {
     }
 
     pub(super) fn handle_message(&mut self, state: &mut ServiceState, arrived: ReceivedMessage) {
+        match state.subscriptions.tenant(arrived.feed.source) {
+            Some(tenant) if tenant == arrived.feed.tenant => {}
+            Some(_) => return self.count_transferred(state, arrived.feed.source),
+            // The subscription has ended. The message is not acknowledged, so the broker keeps it.
+            None => return,
+        }
         let (thing, now) = (arrived.feed.source, Instant::now());
-        let cached = CachedMessage {
-            body: arrived.body.clone(),
-            at_ms: self.clock.milliseconds(now),
-            is_retained: arrived.delivery == Delivery::Retained,
-            feed: arrived.feed.cache_version.filter(|_| arrived.mapping != OFFLINE_MAPPING),
-        };
-        let received_at_ms = state.message_cache.put((arrived.thing, arrived.feed.affordance.clone()), cached);
+        let received_at_ms = self.record_arrival(state, &arrived, now);
         match envelope::read(&arrived.body, arrived.thing) {
             Ok(message) => {
                 // Use the later clock, because chain time may be far behind while the node syncs.
@@ -64,6 +64,7 @@ impl Session {
                 let ack_handle = arrived.ack_handle;
                 state.signed.push_back(SignedMessage {
                     source: thing,
+                    tenant: arrived.feed.tenant,
                     message,
                     ack_handle,
                     maybe_duplicate,
@@ -89,6 +90,25 @@ impl Session {
         }
     }
 
+    /// Caches a message and returns its arrival time in Unix milliseconds.
+    ///
+    /// The message may have waited in the gateway, for example while the node was down. It is never dated before its
+    /// predecessor, although the estimate of the chain's time changes with each block.
+    fn record_arrival(&mut self, state: &mut ServiceState, arrived: &ReceivedMessage, now: Instant) -> u64 {
+        let property = (arrived.thing, arrived.feed.affordance.clone());
+        let now_ms = self.clock.arrival_milliseconds(now, host_milliseconds());
+        let waited_ms = u64::try_from(now.saturating_duration_since(arrived.received_at).as_millis());
+        let previous_ms = state.message_cache.get(&property).map_or(0, |previous| previous.at_ms);
+        let at_ms = now_ms.saturating_sub(waited_ms.unwrap_or(u64::MAX)).max(previous_ms.min(now_ms));
+        if arrived.presence == Some(Presence::Online) {
+            return at_ms;
+        }
+        // A death certificate replaces the cached value, so that reads are no longer served from it.
+        let feed = arrived.feed.cache_version.filter(|_| arrived.presence.is_none());
+        let is_retained = arrived.delivery == Delivery::Retained;
+        state.message_cache.put(property, CachedMessage { body: arrived.body.clone(), at_ms, is_retained, feed })
+    }
+
     /// Queues an unsigned message for attestation. Its body becomes the payload and its arrival time the observation
     /// time.
     fn attest(&mut self, state: &mut ServiceState, arrived: ReceivedMessage, now: Instant, observed_at_ms: u64) {
@@ -111,53 +131,72 @@ impl Session {
             Delivery::Redelivered => Some(DuplicateRisk::Redelivered(missed)),
             Delivery::Retained => Some(DuplicateRisk::Retained),
         };
-        state.mailbox.attest(message, ack_handle, AttestationParams { source: feed.source, rank, duplicate_risk }, now);
+        state.mailbox.of(feed.tenant).attest(
+            message,
+            ack_handle,
+            AttestationParams { source: feed.source, rank, duplicate_risk },
+            now,
+        );
     }
 
-    /// Sends the due messages in as many transactions as needed. Once the time budget is used up, the rest waits for
-    /// the next iteration.
+    /// Sends the due messages in as many transactions as needed, with the tenants taking turns. Once the time budget is
+    /// used up, the rest waits for the next iteration.
     pub(super) async fn publish(&mut self, state: &mut ServiceState, linger: Duration) -> Result<(), GatewayError> {
         let started_at = Instant::now();
+        let mut turns = state.mailbox.turns();
         while started_at.elapsed() < PUBLISH_TIME
             && self.transactions.has_capacity()
-            && state.mailbox.has_batch(Instant::now(), self.message_gas.messages_max(), linger)
-            && self.publish_batch(state).await?
-        {}
+            && let Some(tenant) = turns.pop_front()
+        {
+            let messages_max = self.message_gas(tenant).messages_max();
+            if state.usage.has_budget(tenant)
+                && state.mailbox.of(tenant).has_batch(Instant::now(), messages_max, linger)
+                && self.publish_batch(state, tenant).await?
+            {
+                state.mailbox.last_served = tenant;
+                turns.push_back(tenant);
+            }
+        }
         Ok(())
     }
 
-    /// Sends one batch of due messages. Returns `false` if none was sent.
+    fn message_gas(&mut self, tenant: Tenant) -> &mut MessageGas {
+        self.message_gas.entry(tenant).or_default()
+    }
+
+    /// Sends one batch of a tenant's due messages. Returns `false` if none was sent.
     ///
     /// Gas estimation executes a batch several times. Large batches are therefore only estimated periodically and after
     /// a failure.
-    async fn publish_batch(&mut self, state: &mut ServiceState) -> Result<bool, GatewayError> {
+    async fn publish_batch(&mut self, state: &mut ServiceState, tenant: Tenant) -> Result<bool, GatewayError> {
         let now = Instant::now();
-        self.drop_duplicates(state, now).await?;
-        let Batch { messages, is_retried, quorum_messages } = state.mailbox.batch(now, self.message_gas.messages_max());
+        self.drop_duplicates(state, tenant, now).await?;
+        let Batch { messages, is_retried, quorum_messages } =
+            state.mailbox.of(tenant).batch(now, self.message_gas(tenant).messages_max());
         if messages.is_empty() {
             return Ok(false);
         }
         let keys: Vec<MessageKey> = messages.iter().map(|message| (message.thing, message.sequence)).collect();
         let input: Bytes = IThings::publishBatchCall { messages }.abi_encode().into();
-        let label = TransactionLabel { kind: "messages", id: U256::from(keys.len()) };
-        let known = if is_retried { None } else { self.message_gas.limit(keys.len()) };
+        let label = TransactionLabel { kind: "messages", id: U256::from(keys.len()), tenant };
+        let known = if is_retried { None } else { self.message_gas(tenant).limit(keys.len()) };
         let gas = match known {
             Some(gas) => gas,
             None => match self.chain.estimate_gas(state.own, THINGS_ADDRESS, &input).await {
                 Ok(estimate) if estimate <= GAS_MAX => {
-                    self.message_gas.learn(keys.len(), estimate);
+                    self.message_gas(tenant).learn(keys.len(), estimate);
                     gas_limit(estimate)
                 }
-                Ok(_) => return self.on_batch_rejected(state, &keys, gas_limit_exceeded()).map(|()| false),
-                Err(error) => return self.on_batch_rejected(state, &keys, error).map(|()| false),
+                Ok(_) => return self.on_batch_rejected(state, tenant, &keys, gas_limit_exceeded()).map(|()| false),
+                Err(error) => return self.on_batch_rejected(state, tenant, &keys, error).map(|()| false),
             },
         };
         let gas = gas.saturating_add(QUORUM_MESSAGE_GAS.saturating_mul(quorum_messages as u64));
         let is_sent = self
-            .transact(state, Call::things(input, Some(gas)), TransactionPurpose::Publish(keys.clone()), label)
+            .transact(state, Call::things(input, Some(gas)), TransactionPurpose::Publish(tenant, keys.clone()), label)
             .await?;
         if is_sent {
-            state.mailbox.set_sent(&keys);
+            state.mailbox.of(tenant).set_sent(&keys);
         }
         Ok(is_sent)
     }
@@ -167,6 +206,7 @@ impl Session {
     fn on_batch_rejected(
         &mut self,
         state: &mut ServiceState,
+        tenant: Tenant,
         keys: &[MessageKey],
         error: GatewayError,
     ) -> Result<(), GatewayError> {
@@ -175,13 +215,13 @@ impl Session {
             && let [key] = keys
         {
             let now = Instant::now();
-            if state.mailbox.rejected(*key, *code == BUSY, now) {
+            if state.mailbox.of(tenant).rejected(*key, *code == BUSY, now) {
                 count_messages("rejected", 1);
                 state.rejections.count(key.0, &format!("the node rejected the message: {message}"), &self.status, now);
             }
         }
-        self.message_gas.rejected(keys.len());
-        self.not_sent(state, error, TransactionLabel { kind: "messages", id: U256::from(keys.len()) })
+        self.message_gas(tenant).rejected(keys.len());
+        self.not_sent(state, error, TransactionLabel { kind: "messages", id: U256::from(keys.len()), tenant })
     }
 }
 
@@ -197,8 +237,8 @@ fn gas_limit_exceeded() -> GatewayError {
 
 /// The number of batches after which gas is estimated again, because the cost of messages changes over time.
 const ESTIMATE_PERIOD: u32 = 128;
-/// The smallest batch that may reuse an earlier estimate. Triggers can make single messages far more expensive than
-/// others, and estimating a small batch is affordable.
+/// The smallest batch that may reuse an earlier estimate. A message that writes new slots can be far more expensive
+/// than others, and estimating a small batch is affordable.
 const KNOWN_MESSAGES_MIN: usize = 64;
 
 /// The gas cost per message, learned from earlier batches.

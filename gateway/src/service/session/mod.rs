@@ -6,6 +6,7 @@ mod fleets;
 mod messages;
 mod sending;
 mod signatures;
+mod tenants;
 
 use super::{
     admission::{AttemptSlots, EvictedJobs, Jobs},
@@ -16,16 +17,18 @@ use super::{
     job::{JobAction, JobTime},
     keys::KeyCache,
     limits::{BUSY_POLL, IDLE, INCOMING_MAX, LINGER, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY},
-    mailbox::{Mailbox, MessageKey},
+    mailbox::{Mailboxes, MessageKey},
     message_cache::{CachedMessage, MessageCache},
     node::NodeRpc,
+    ownership::{OwnedThing, Ownership},
     rejections::RejectionLog,
     response::{GatewayResponse, ResponseBody},
     status::{AttemptFailure, StatusBoard, count_attempt},
     subscriptions::{SubscriptionEvents, SubscriptionManager},
     transactions::Transactions,
+    usage::{AttemptPermit, Usage},
 };
-use crate::{Bindings, GatewayError};
+use crate::{Bindings, GatewayError, Tenant};
 use alloy_primitives::{Address, B256, U256};
 use alloy_signer_local::PrivateKeySigner;
 use fleets::Fleets;
@@ -47,7 +50,7 @@ enum TransactionPurpose {
     Report,
     Custody,
     Enroll,
-    Publish(Vec<MessageKey>),
+    Publish(Tenant, Vec<MessageKey>),
 }
 
 /// A finished attempt.
@@ -70,7 +73,7 @@ pub(super) struct ServiceState {
     signed: VecDeque<SignedMessage>,
     /// The messages whose signatures do not match the known key of their thing.
     unverified: VecDeque<SignedMessage>,
-    mailbox: Mailbox,
+    mailbox: Mailboxes,
     rejections: RejectionLog,
     message_cache: MessageCache,
     fleets: Fleets,
@@ -78,13 +81,18 @@ pub(super) struct ServiceState {
     /// after a restart.
     last_number: u64,
     funds: FundsMonitor,
+    ownership: Ownership,
+    usage: Usage,
 }
 
 impl ServiceState {
     pub(super) fn new(bindings: Arc<Bindings>, own: Address, status: StatusBoard) -> Self {
-        let (subscriptions, events) = SubscriptionManager::new(own, bindings.clone(), status);
+        let ownership = Ownership::new(bindings.tenants().clone());
+        let (subscriptions, events) = SubscriptionManager::new(own, bindings.clone(), ownership.clone(), status);
         Self {
             own,
+            ownership,
+            usage: Usage::new(bindings.tenants(), Instant::now()),
             bindings,
             jobs: Jobs::new(),
             evicted: EvictedJobs::default(),
@@ -93,7 +101,7 @@ impl ServiceState {
             events,
             signed: VecDeque::new(),
             unverified: VecDeque::new(),
-            mailbox: Mailbox::default(),
+            mailbox: Mailboxes::default(),
             rejections: RejectionLog::default(),
             message_cache: MessageCache::default(),
             fleets: Fleets::default(),
@@ -119,7 +127,7 @@ pub(super) struct Session {
     has_more: bool,
     /// The time at which the last page was fetched, and the cursor of the next page.
     listed: (Instant, Option<U256>),
-    message_gas: MessageGas,
+    message_gas: BTreeMap<Tenant, MessageGas>,
     keys: KeyCache,
     /// The latest block when the session started.
     opened_at: u64,
@@ -150,7 +158,7 @@ impl Session {
             processed_block: head.number.to(),
             has_more: false,
             listed: (now, None),
-            message_gas: MessageGas::default(),
+            message_gas: BTreeMap::new(),
             keys: KeyCache::default(),
             opened_at: head.number.to(),
             last_attested: BTreeMap::new(),
@@ -195,7 +203,7 @@ impl Session {
             () = tokio::time::sleep(delay) => {}
             Some(done) = state.running.join_next() => ended.push(done),
             Some(message) = state.events.arrivals.recv(), if capacity > 0 => arrived.push(message),
-            Some((id, thing)) = state.events.looked_up.recv() => state.subscriptions.set(id, thing),
+            Some((id, thing)) = state.events.looked_up.recv() => self.on_looked_up(state, id, thing),
         }
         // Wait briefly, so that a burst of events is handled in one iteration.
         tokio::time::sleep(LOOP_INTERVAL_MIN).await;
@@ -203,13 +211,14 @@ impl Session {
             ended.push(done);
         }
         while let Ok((id, thing)) = state.events.looked_up.try_recv() {
-            state.subscriptions.set(id, thing);
+            self.on_looked_up(state, id, thing);
         }
         while arrived.len() < capacity
             && let Ok(message) = state.events.arrivals.try_recv()
         {
             arrived.push(message);
         }
+        state.usage.renew(Instant::now());
         self.receive(state, arrived).await;
         self.process_fleet_messages(state).await?;
         for done in ended {
@@ -241,10 +250,8 @@ impl Session {
         self.has_more = false;
         loop {
             let (page, next) = self.chain.open_requests(state.own, cursor).await?;
-            for request in page {
-                open.insert(request.request_id);
-                self.admit_request(state, request);
-            }
+            open.extend(page.iter().map(|request| request.request_id));
+            self.admit_requests(state, page).await?;
             cursor = next;
             if cursor.is_none() || self.has_more {
                 break;
@@ -256,14 +263,6 @@ impl Session {
         Ok(())
     }
 
-    fn admit_request(&mut self, state: &mut ServiceState, request: super::chain::ThingRequest) {
-        if !request.is_open() || !request.gateways.contains(&state.own) {
-            return;
-        }
-        let now = self.now();
-        self.has_more |= !state.evicted.admit(&mut state.jobs, request, state.own, now);
-    }
-
     /// Fetches one page of open requests and readmits the evicted ones that are due.
     async fn list_page(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
         let (now, own) = (self.now(), state.own);
@@ -273,8 +272,9 @@ impl Session {
         }
         let (page, next) = self.chain.open_requests(own, cursor).await?;
         self.listed = (now.own, next);
-        let open = page.into_iter().filter(|request| request.is_open() && request.gateways.contains(&own));
-        state.evicted.readmit(&mut state.jobs, open, own, now);
+        let (open, tenants) = self.served_requests(state, page).await?;
+        state.evicted.readmit(&mut state.jobs, open.into_iter(), own, now);
+        state.assign_tenants(&tenants);
         Ok(())
     }
 
@@ -302,19 +302,23 @@ impl Session {
     /// Performs the due actions of all jobs.
     async fn run_jobs(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
         let now = self.now();
-        state.jobs.retain(|_, job| !job.is_over(now));
+        self.expire_jobs(state, now);
         let (mut all, mut slots) = (Vec::new(), AttemptSlots::new(state.running.len(), &state.jobs));
         for (id, job) in &mut state.jobs {
-            for action in job.actions(now, |attempt| slots.has_capacity(attempt)) {
+            let (tenant, usage) = (job.tenant, &state.usage);
+            for action in job.actions(now, |attempt| slots.has_capacity(attempt) && usage.may_attempt(tenant, attempt))
+            {
+                let mut permit = None;
                 if let JobAction::Attempt(attempt) = &action {
                     slots.acquire(*attempt);
+                    permit = usage.start_attempt(tenant, *attempt);
                 }
-                all.push((*id, action));
+                all.push((*id, action, permit));
             }
         }
-        for (id, action) in all {
+        for (id, action, permit) in all {
             match action {
-                JobAction::Attempt(attempt) => self.start_attempt(state, id, attempt),
+                JobAction::Attempt(attempt) => self.start_attempt(state, id, attempt, permit),
                 JobAction::Broadcast(response) => self.broadcast(&response).await?,
                 JobAction::Report(report) => self.report(state, id, report).await?,
                 JobAction::Custody => self.take_custody(state, id).await?,
@@ -323,9 +327,10 @@ impl Session {
         Ok(())
     }
 
-    fn start_attempt(&self, state: &mut ServiceState, id: U256, number: u32) {
+    fn start_attempt(&self, state: &mut ServiceState, id: U256, number: u32, permit: Option<AttemptPermit>) {
         let Some(job) = state.jobs.get(&id) else { return };
         let (chain, bindings, request) = (self.chain.clone(), state.bindings.clone(), job.request.clone());
+        let (ownership, tenant) = (state.ownership.clone(), job.tenant);
         let is_plain_read = request.operation == RequestOperation::ReadProperty
             && request.input.is_empty()
             && request.provider.is_none()
@@ -336,7 +341,12 @@ impl Session {
         let cached =
             state.message_cache.get(&(request.thing, request.affordance.as_str().into())).filter(is_current).cloned();
         state.running.spawn(async move {
-            let outcome = Box::pin(attempt(&chain, &bindings, &request, cached)).await;
+            let _permit = permit;
+            let outcome = match ownership.authorize(&chain, &request, tenant).await {
+                Ok(Ok(served)) => Box::pin(attempt(&chain, &bindings, &request, &served, cached)).await,
+                Ok(Err(failure)) => Ok(failure.into()),
+                Err(error) => Err(error),
+            };
             if outcome.is_err() {
                 // The attempt will be repeated. Delay it, because the node is busy or unreachable.
                 tokio::time::sleep(NODE_RETRY).await;
@@ -386,7 +396,9 @@ impl Session {
     }
 
     fn update_status(&self, state: &ServiceState) {
+        self.status.set_tenants(state.tenant_statuses());
         self.status.update(|status| {
+            status.lookups = state.subscriptions.lookups();
             status.head = self.processed_block;
             status.open_requests = state.jobs.len();
             status.attempts = state.running.len();

@@ -1,10 +1,10 @@
 //! Broadcasts responses to other gateways and sends transactions to the chain.
 use super::{ServiceState, Session, TransactionPurpose};
 use crate::{
-    GatewayError,
+    GatewayError, Tenant,
     service::{
         aggregation::Report, funds::FundsMonitor, limits::IN_FLIGHT_REQUESTS_MAX, response::GatewayResponse,
-        status::count_report, transactions::Call,
+        status::count_report, transactions::Call, usage::Reservation,
     },
 };
 use alloy_primitives::U256;
@@ -19,6 +19,8 @@ pub(super) struct TransactionLabel {
     pub(super) kind: &'static str,
     /// The request ID, or the number of messages or devices in the transaction.
     pub(super) id: U256,
+    /// The tenant whose budget pays for the transaction.
+    pub(super) tenant: Tenant,
 }
 
 impl Session {
@@ -45,7 +47,8 @@ impl Session {
         id: U256,
         report: Report,
     ) -> Result<(), GatewayError> {
-        if !self.has_request_capacity() {
+        let Some(tenant) = state.jobs.get(&id).map(|job| job.tenant) else { return Ok(()) };
+        if !self.has_request_capacity() || !state.usage.has_budget(tenant) {
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.defer_report();
             }
@@ -53,14 +56,15 @@ impl Session {
         }
         let Report { code, result, proof } = report;
         let call = IThings::reportCall { requestId: id, code, result, proof };
-        let label = TransactionLabel { kind: "report", id };
+        let label = TransactionLabel { kind: "report", id, tenant };
         self.transact(state, Call::things(call.abi_encode().into(), None), TransactionPurpose::Report, label)
             .await
             .map(drop)
     }
 
     pub(super) async fn take_custody(&mut self, state: &mut ServiceState, id: U256) -> Result<(), GatewayError> {
-        if !self.has_request_capacity() {
+        let Some(tenant) = state.jobs.get(&id).map(|job| job.tenant) else { return Ok(()) };
+        if !self.has_request_capacity() || !state.usage.has_budget(tenant) {
             if let Some(job) = state.jobs.get_mut(&id) {
                 job.defer_custody();
             }
@@ -70,14 +74,14 @@ impl Session {
             return Ok(());
         };
         let call = IThings::queueCall { requestId: id, signature: signature.as_bytes().to_vec().into() };
-        let label = TransactionLabel { kind: "custody", id };
+        let label = TransactionLabel { kind: "custody", id, tenant };
         self.transact(state, Call::things(call.abi_encode().into(), None), TransactionPurpose::Custody, label)
             .await
             .map(drop)
     }
 
-    /// Sends a transaction. Returns `false` if there is no capacity or the node rejects it, for example because another
-    /// gateway was faster.
+    /// Sends a transaction. Returns `false` if there is no capacity or budget, or if the node rejects it, for example
+    /// because another gateway was faster.
     pub(super) async fn transact(
         &mut self,
         state: &mut ServiceState,
@@ -85,13 +89,15 @@ impl Session {
         purpose: TransactionPurpose,
         label: TransactionLabel,
     ) -> Result<bool, GatewayError> {
-        if !self.transactions.has_capacity() {
+        if !self.transactions.has_capacity() || !state.usage.has_budget(label.tenant) {
             return Ok(false);
         }
         match self.transactions.send(&self.chain, &self.head, call, purpose).await {
             Ok(hash) => {
                 tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
                 count_report("sent");
+                let gas = self.transactions.gas_limit_of(hash).unwrap_or_default();
+                state.usage.reserve(hash, Reservation { tenant: label.tenant, gas });
                 state.funds.clear_shortage(&self.status);
                 Ok(true)
             }
@@ -104,15 +110,15 @@ impl Session {
         &self,
         state: &mut ServiceState,
         error: GatewayError,
-        TransactionLabel { kind, id }: TransactionLabel,
+        TransactionLabel { kind, id, tenant }: TransactionLabel,
     ) -> Result<(), GatewayError> {
         let GatewayError::Rpc { message, .. } = error else { return Err(error) };
         if FundsMonitor::is_insufficient(&message) {
-            tracing::debug!(kind, %id, reason = message, "transaction not sent");
+            tracing::debug!(kind, %id, %tenant, reason = message, "transaction not sent");
             count_report("unfunded");
             state.funds.record_shortage(&message, &self.status, Instant::now());
         } else {
-            tracing::info!(kind, %id, reason = message, "transaction not sent");
+            tracing::info!(kind, %id, %tenant, reason = message, "transaction not sent");
             count_report("rejected");
         }
         Ok(())

@@ -8,7 +8,7 @@
 //! ```
 use super::{ServiceState, Session};
 use crate::{
-    AckHandle,
+    AckHandle, Tenant,
     service::{
         limits::{CHECK_TIME, CLOCK_SKEW_MAX, KEYS_READ_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
         mailbox::message_rank,
@@ -26,6 +26,8 @@ const FORGED: &str = "the signature does not match the thing's registered key; t
 pub(super) struct SignedMessage {
     /// The thing whose subscription delivered the message.
     pub(super) source: B256,
+    /// The tenant of that subscription.
+    pub(super) tenant: Tenant,
     pub(super) message: IThings::Message,
     pub(super) ack_handle: AckHandle,
     /// Whether another gateway or process may have published the message.
@@ -114,8 +116,8 @@ impl Session {
 
 /// Moves a signed message into the mailbox.
 fn put(state: &mut ServiceState, signed: SignedMessage) {
-    let SignedMessage { source, message, ack_handle, maybe_duplicate, .. } = signed;
+    let SignedMessage { source, tenant, message, ack_handle, maybe_duplicate, .. } = signed;
     count_messages("received", 1);
     let rank = message_rank((message.thing, message.sequence), state.subscriptions.gateways(source), state.own);
-    state.mailbox.put(message, ack_handle, rank, Instant::now(), maybe_duplicate);
+    state.mailbox.of(tenant).put(message, ack_handle, rank, Instant::now(), maybe_duplicate);
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::service::limits::SUBSCRIPTIONS_MAX;
 use std::{net::IpAddr, pin::Pin};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -32,11 +33,42 @@ impl crate::service::NodeRpc for HangingNode {
 }
 
 fn subscriptions() -> (SubscriptionManager, SubscriptionEvents) {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("gateway.toml");
-    std::fs::write(&file, "").unwrap();
-    let bindings = Bindings::new(crate::GatewayConfig::read(&file).unwrap(), crate::SystemResolver).unwrap();
-    SubscriptionManager::new(Address::repeat_byte(1), Arc::new(bindings), StatusBoard::default())
+    subscriptions_of(&[Tenant::Anyone])
+}
+
+fn subscriptions_of(tenants: &[Tenant]) -> (SubscriptionManager, SubscriptionEvents) {
+    let mut config = crate::GatewayConfig::default();
+    config.allow_url("mqtt://elsewhere.test", tenants).unwrap();
+    let bindings = Bindings::new(config, crate::SystemResolver).unwrap();
+    let ownership = Ownership::new(bindings.tenants().clone());
+    SubscriptionManager::new(Address::repeat_byte(1), Arc::new(bindings), ownership, StatusBoard::default())
+}
+
+#[tokio::test]
+async fn tenant_cannot_take_the_subscriptions_of_another() {
+    let [greedy, victim, outsider] = [0xa, 0xb, 0xc].map(Address::repeat_byte);
+    let (mut subscriptions, _events) = subscriptions_of(&[greedy, victim].map(Tenant::Account));
+    let tenants = subscriptions.bindings.tenants().clone();
+    let thing = |owner: Address| {
+        let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://elsewhere.test/door"}]}}}"#.to_owned();
+        let registered = RegisteredThing { description, gateways: vec![Address::repeat_byte(1)], ..Default::default() };
+        Some(OwnedThing { registered, principal: tenants.principal(owner) })
+    };
+    let id = |number: usize| B256::left_padding_from(&number.to_be_bytes());
+    let last_error = |subscriptions: &SubscriptionManager| subscriptions.status.get().subscription_errors[0].clone();
+    (0..SUBSCRIPTIONS_MAX).for_each(|number| subscriptions.set(id(number), thing(outsider)));
+    assert_eq!(subscriptions.len(), 0);
+    assert!(last_error(&subscriptions).reason.contains(&format!("owner {outsider} is not a tenant")));
+    (0..SUBSCRIPTIONS_MAX).for_each(|number| subscriptions.set(id(number), thing(greedy)));
+    assert!(last_error(&subscriptions).reason.contains(&format!("tenant {greedy} has used its share of 512")));
+    subscriptions.set(B256::repeat_byte(1), thing(victim));
+    let counts = |subscriptions: &SubscriptionManager| subscriptions.counts().into_values().collect::<Vec<_>>();
+    assert_eq!(counts(&subscriptions), [SUBSCRIPTIONS_MAX / 2, 1]);
+    // A new owner gets a new subscription, whose version does not match the values that the old one cached.
+    let version = subscriptions.things[&id(0)].version;
+    subscriptions.set(id(0), thing(victim));
+    assert!(!subscriptions.is_current_version(version));
+    assert_eq!(counts(&subscriptions), [SUBSCRIPTIONS_MAX / 2, 2], "a postponed subscription took the free place");
 }
 
 #[tokio::test]
@@ -57,6 +89,7 @@ async fn new_scan_cancels_previous_one() {
 #[tokio::test]
 async fn starts_postponed_subscriptions_when_capacity_frees_up() {
     let (mut subscriptions, _events) = subscriptions();
+    let principal = subscriptions.bindings.tenants().principal(Address::ZERO);
     let registered = |events: usize| {
         let form = r#"{"forms": [{"href": "mqtt://broker.test/door"}]}"#;
         let events: Vec<String> = (0..events).map(|number| format!(r#""e{number}": {form}"#)).collect();
@@ -65,7 +98,8 @@ async fn starts_postponed_subscriptions_when_capacity_frees_up() {
                 "securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "events": {{{}}}}}"#,
             events.join(", ")
         );
-        Some(RegisteredThing { description, gateways: vec![Address::repeat_byte(1)], ..Default::default() })
+        let registered = RegisteredThing { description, gateways: vec![Address::repeat_byte(1)], ..Default::default() };
+        Some(OwnedThing { registered, principal: principal.clone() })
     };
     let [second, third] = [1, 2].map(B256::repeat_byte);
     let first = |number: usize| B256::left_padding_from(&number.to_be_bytes());
@@ -123,6 +157,8 @@ async fn retries_broker_errors_but_not_policy_rejections() {
             thing: Thing::parse(thing("broker.test").as_bytes()).unwrap(),
             operation: Operation::SubscribeEvent,
             gateway: "g".to_owned(),
+            slots: Arc::new(Semaphore::new(1)),
+            in_progress: None,
             bindings: Arc::new(Bindings::new(config, PrivateResolver(calls.clone())).unwrap()),
             arrivals: mpsc::channel(1).0,
             delay: Duration::from_millis(1),
@@ -132,7 +168,8 @@ async fn retries_broker_errors_but_not_policy_rejections() {
     // The task ends if the allow list does not cover the form.
     subscription_task("").run().await;
     assert!(board.get().subscription_errors[0].reason.contains("allow list"));
-    let allowed = format!("[[allow]]\nscheme = 'mqtt'\nhost = 'broker.test'\nport = {port}\npath = '/**'\n");
+    let allowed = format!("[[allow]]\nscheme = 'mqtt'\nhost = 'broker.test'\nport = {port}\npath = '/**'\n")
+        + "tenants = ['*']\noperations = ['subscribe']\n";
     let running = tokio::spawn(subscription_task(&allowed).run());
     // MQTT 5 replies: "not authorized", or a successful CONNACK followed by a malformed packet. Each is sent twice, and
     // a final connection proves the last retry.

@@ -247,7 +247,7 @@ fn each_item(
         if !record.0.is_state() {
             return Err(reader.malformed("record is not part of the state"));
         }
-        let item = decode(&record).map_err(|error| reader.storage_error(error))?;
+        let item = decode(record.0, &record.1).map_err(|error| reader.storage_error(error))?;
         visit(&reader, item)?;
         if reader.offset() == piece.len() as u64 {
             return Ok(());

@@ -19,8 +19,8 @@ use alloy_primitives::B256;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_p2p::{ChainIdentity, NetworkConfig, NetworkHandle, PeerHead};
+use pervade_rpc::JoinStatus;
 use pervade_storage::{RestoreStatus, StorageOptions};
-use serde::Serialize;
 use std::{
     net::SocketAddr,
     sync::Arc,
@@ -39,20 +39,6 @@ const LOG_PERIOD: Duration = Duration::from_secs(10);
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum time to wait for peers that are still creating a snapshot.
 const CREATION_TIME_MAX: Duration = Duration::from_secs(3_600);
-
-/// The progress of a snapshot download.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct JoinStatus {
-    /// The number of the snapshot's block, or 0 until a snapshot is chosen.
-    pub number: u64,
-    /// The total number of pieces, each about 1 MiB.
-    pub pieces: usize,
-    /// The number of pieces stored so far.
-    pub done: usize,
-    /// The number of peers that offer the snapshot.
-    pub peers: usize,
-}
 
 /// A snapshot download into a data directory.
 pub struct SnapshotJoin {

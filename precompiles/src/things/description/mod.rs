@@ -7,18 +7,21 @@
 //!
 //! The error strings are off-chain diagnostics. On chain, every failure is `InvalidDescription()`.
 mod affordances;
+mod path;
 mod schema;
 mod security;
 
+use crate::{Frame, PrecompileError};
 use alloy_primitives::B256;
+use path::Path;
 use pervade_chainspec::params::DESCRIPTION_DEPTH_MAX;
-use pervade_semantics::json::{self, Value};
+use pervade_semantics::json::{self, DocumentValue};
 use std::collections::BTreeMap;
 
-/// The gas per word for parsing and validating a description.
-pub(super) const CHECK_WORD_GAS: u64 = 200;
-/// The maximum number of characters of a member name that an error shows.
-const NAME_CHARACTERS_SHOWN: usize = 32;
+/// The gas per word for scanning a description.
+const WORD_GAS: u64 = 200;
+/// The gas for building and validating one JSON value. A word can hold sixteen values, or be part of a single one.
+const VALUE_GAS: u64 = 30;
 /// The contexts that may be a description's only or first `@context` (TD 1.1, 5.3.1.1), including that of TD 1.0.
 const CONTEXTS: [&str; 3] =
     ["https://www.w3.org/2022/wot/td/v1.1", "https://www.w3.org/2019/wot/td/v1", "http://www.w3.org/ns/td"];
@@ -35,8 +38,16 @@ const ROOT_OPERATIONS: &[&str] = &[
     "unsubscribeallevents",
 ];
 
-type Members = BTreeMap<String, Value>;
+type Members = BTreeMap<String, DocumentValue>;
 type Checked = Result<(), String>;
+
+/// Charges for parsing and validating a document, by its length and its number of values.
+pub(super) fn charge(frame: &mut Frame<'_>, document: &[u8]) -> Result<(), PrecompileError> {
+    frame.charge_words(document.len(), WORD_GAS)?;
+    // Every nested value follows one of these bytes, so their number is an upper bound that needs no parsing.
+    let values = document.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count();
+    frame.charge(u64::try_from(values).unwrap_or(u64::MAX).saturating_mul(VALUE_GAS))
+}
 
 /// Validates that a document is a Thing Description of the thing with this ID.
 ///
@@ -44,23 +55,23 @@ type Checked = Result<(), String>;
 /// Returns the path of the first invalid member and the reason.
 pub fn check(id: &str, document: &[u8]) -> Result<(), String> {
     let parsed = json::parse(document, DESCRIPTION_DEPTH_MAX).map_err(|error| format!("not JSON: {error}"))?;
-    let thing = object(&parsed, "the document")?;
+    let thing = object(&parsed, &Path::Root)?;
     // `id` is optional since TD 1.1 (5.3.1.1) and defaults to the registered ID.
-    if text(thing, "id", "id")?.is_some_and(|named| named != id) {
+    if text(thing, "id", &Path::Root.member("id"))?.is_some_and(|named| named != id) {
         return Err(format!("id differs from the registered id {id}"));
     }
     if !is_uri(id) {
         return Err("id is not a URI".to_owned());
     }
     check_context(thing)?;
-    required_text(thing, "title", "")?;
-    texts(thing, "")?;
-    type_declaration(thing, "")?;
+    required_text(thing, "title", &Path::Root)?;
+    texts(thing, &Path::Root)?;
+    type_declaration(thing, &Path::Root)?;
     for member in ["support", "base"] {
-        text(thing, member, member)?;
+        text(thing, member, &Path::Root.member(member))?;
     }
     for member in ["created", "modified"] {
-        if let Some(time) = text(thing, member, member)?
+        if let Some(time) = text(thing, member, &Path::Root.member(member))?
             && !is_date_time(time)
         {
             return Err(format!("{member} is not a date and time (RFC 3339)"));
@@ -68,22 +79,22 @@ pub fn check(id: &str, document: &[u8]) -> Result<(), String> {
     }
     check_version(thing)?;
     security::check_definitions(thing)?;
-    security::check_names(thing, thing, "")?;
+    security::check_names(thing, thing, &Path::Root)?;
     if !thing.contains_key("security") {
         return Err("security is missing".to_owned());
     }
     check_profile(thing)?;
-    if let Some(definitions) = members(thing, "schemaDefinitions", "schemaDefinitions")? {
-        not_empty(definitions.len(), "schemaDefinitions")?;
+    if let Some(definitions) = members(thing, "schemaDefinitions", &Path::Root.member("schemaDefinitions"))? {
+        not_empty(definitions.len(), &Path::Root.member("schemaDefinitions"))?;
         for (name, definition) in definitions {
-            schema::check(definition, &named("schemaDefinitions", name))?;
+            schema::check(definition, &Path::Root.member("schemaDefinitions").member(name))?;
         }
     }
-    affordances::uri_variables(thing, "")?;
+    affordances::uri_variables(thing, &Path::Root)?;
     check_links(thing)?;
     affordances::check(thing)?;
     if let Some(forms) = thing.get("forms") {
-        affordances::check_forms(thing, forms, "forms", ROOT_OPERATIONS, true)?;
+        affordances::check_forms(thing, forms, &Path::Root.member("forms"), ROOT_OPERATIONS, true)?;
     }
     Ok(())
 }
@@ -99,26 +110,28 @@ pub(super) fn affordance(document: &[u8], kind: &str, name: &str, mapping: B256)
     let thing = json::parse(document, DESCRIPTION_DEPTH_MAX).ok()?;
     let affordance = thing.get(kind)?.get(name)?;
     let Some(named) = affordance.get(MAPPING_TERM) else { return Some(true) };
-    let is_it = |named: &Value| named.as_text().and_then(|text| text.parse().ok()) == Some(mapping);
+    let is_it = |named: &DocumentValue| named.as_text().and_then(|text| text.parse().ok()) == Some(mapping);
     Some(is_it(named) || named.as_array().is_some_and(|list| list.iter().any(is_it)))
 }
 
 fn check_context(thing: &Members) -> Checked {
     let Some(context) = thing.get("@context") else { return Err("@context is missing".to_owned()) };
-    let known = |value: Option<&Value>| value.and_then(Value::as_text).is_some_and(|text| CONTEXTS.contains(&text));
+    let known = |value: Option<&DocumentValue>| {
+        value.and_then(DocumentValue::as_text).is_some_and(|text| CONTEXTS.contains(&text))
+    };
     let Some(list) = context.as_array() else {
         return if known(Some(context)) {
             Ok(())
         } else {
-            Err("@context is not that of a Thing Description".to_owned())
+            Err(format!("@context is not a Thing Description context; use {}", CONTEXTS[0]))
         };
     };
     if !known(list.first()) {
-        return Err("@context does not start with that of a Thing Description".to_owned());
+        return Err(format!("@context does not start with a Thing Description context; put {} first", CONTEXTS[0]));
     }
     for value in list.iter().skip(1) {
         match value {
-            Value::Text(_) | Value::Object(_) => {}
+            DocumentValue::Text(_) | DocumentValue::Object(_) => {}
             _ => return Err("@context contains an element that is neither a URI nor an object".to_owned()),
         }
     }
@@ -126,37 +139,40 @@ fn check_context(thing: &Members) -> Checked {
 }
 
 fn check_version(thing: &Members) -> Checked {
-    let Some(version) = members(thing, "version", "version")? else { return Ok(()) };
-    required_text(version, "instance", "version")?;
-    text(version, "model", "version.model").map(|_| ())
+    let Some(version) = members(thing, "version", &Path::Root.member("version"))? else { return Ok(()) };
+    required_text(version, "instance", &Path::Root.member("version"))?;
+    text(version, "model", &Path::Root.member("version").member("model")).map(|_| ())
 }
 
 fn check_profile(thing: &Members) -> Checked {
     match thing.get("profile") {
-        None | Some(Value::Text(_)) => Ok(()),
-        Some(Value::Array(list)) if !list.is_empty() && list.iter().all(|value| value.as_text().is_some()) => Ok(()),
-        Some(_) => Err("profile is neither a URI nor a list of them".to_owned()),
+        None | Some(DocumentValue::Text(_)) => Ok(()),
+        Some(DocumentValue::Array(list)) if !list.is_empty() && list.iter().all(|value| value.as_text().is_some()) => {
+            Ok(())
+        }
+        Some(_) => Err("profile is neither a URI nor an array of URIs".to_owned()),
     }
 }
 
 fn check_links(thing: &Members) -> Checked {
-    let Some(links) = list(thing, "links", "links")? else { return Ok(()) };
+    let path = Path::Root.member("links");
+    let Some(links) = list(thing, "links", &path)? else { return Ok(()) };
     let mut types = 0usize;
     for (index, link) in links.iter().enumerate() {
-        let path = format!("links[{index}]");
+        let path = path.element(index);
         let link = object(link, &path)?;
         required_text(link, "href", &path)?;
         for member in ["type", "anchor"] {
-            text(link, member, &format!("{path}.{member}"))?;
+            text(link, member, &path.member(member))?;
         }
-        let rel = text(link, "rel", &format!("{path}.rel"))?;
+        let rel = text(link, "rel", &path.member("rel"))?;
         if rel == Some("type") {
             types = types.saturating_add(1);
         }
         if rel == Some("tm:extends") {
             return Err(format!("{path}.rel is only allowed in Thing Models"));
         }
-        if let Some(sizes) = text(link, "sizes", &format!("{path}.sizes"))? {
+        if let Some(sizes) = text(link, "sizes", &path.member("sizes"))? {
             let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
             let shaped = sizes.split_once('x').is_some_and(|(width, height)| {
                 digits(width) && height.starts_with(|first: char| first.is_ascii_digit())
@@ -167,14 +183,18 @@ fn check_links(thing: &Members) -> Checked {
         }
         check_language(link, &path)?;
     }
-    if types > 1 { Err("links refer to more than one model with rel type".to_owned()) } else { Ok(()) }
+    if types > 1 {
+        Err("links refers to more than one model; only one link may have the rel \"type\"".to_owned())
+    } else {
+        Ok(())
+    }
 }
 
-fn check_language(link: &Members, path: &str) -> Checked {
-    let fits = |value: &Value| value.as_text().is_some_and(is_language_tag);
+fn check_language(link: &Members, path: &Path<'_>) -> Checked {
+    let fits = |value: &DocumentValue| value.as_text().is_some_and(is_language_tag);
     match link.get("hreflang") {
         None => Ok(()),
-        Some(Value::Array(tags)) if tags.iter().all(fits) => Ok(()),
+        Some(DocumentValue::Array(tags)) if tags.iter().all(fits) => Ok(()),
         Some(tag) if fits(tag) => Ok(()),
         Some(_) => Err(format!("{path}.hreflang is not a language tag (BCP 47)")),
     }
@@ -230,63 +250,68 @@ fn is_date_time(text: &str) -> bool {
     }
 }
 
-fn not_empty(length: usize, path: &str) -> Checked {
+fn not_empty(length: usize, path: &Path<'_>) -> Checked {
     if length == 0 { Err(format!("{path} is empty")) } else { Ok(()) }
 }
 
-fn object<'v>(value: &'v Value, path: &str) -> Result<&'v Members, String> {
+fn object<'v>(value: &'v DocumentValue, path: &Path<'_>) -> Result<&'v Members, String> {
     value.as_object().ok_or_else(|| format!("{path} is not an object"))
 }
 
-fn members<'v>(parent: &'v Members, name: &str, path: &str) -> Result<Option<&'v Members>, String> {
+fn members<'v>(parent: &'v Members, name: &str, path: &Path<'_>) -> Result<Option<&'v Members>, String> {
     parent.get(name).map(|value| object(value, path)).transpose()
 }
 
-fn list<'v>(parent: &'v Members, name: &str, path: &str) -> Result<Option<&'v [Value]>, String> {
-    let array = |value: &'v Value| value.as_array().ok_or_else(|| format!("{path} is not a list"));
+fn list<'v>(parent: &'v Members, name: &str, path: &Path<'_>) -> Result<Option<&'v [DocumentValue]>, String> {
+    let array = |value: &'v DocumentValue| value.as_array().ok_or_else(|| format!("{path} is not an array"));
     parent.get(name).map(array).transpose()
 }
 
-fn text<'v>(parent: &'v Members, name: &str, path: &str) -> Result<Option<&'v str>, String> {
-    let text = |value: &'v Value| value.as_text().ok_or_else(|| format!("{path} is not a string"));
+fn text<'v>(parent: &'v Members, name: &str, path: &Path<'_>) -> Result<Option<&'v str>, String> {
+    let text = |value: &'v DocumentValue| value.as_text().ok_or_else(|| format!("{path} is not a string"));
     parent.get(name).map(text).transpose()
 }
 
-fn flag(parent: &Members, name: &str, path: &str) -> Checked {
+fn flag(parent: &Members, name: &str, path: &Path<'_>) -> Checked {
     match parent.get(name) {
-        None | Some(Value::Bool(_)) => Ok(()),
-        Some(_) => Err(format!("{path}.{name} is neither true nor false")),
+        None | Some(DocumentValue::Bool(_)) => Ok(()),
+        Some(_) => Err(format!("{path}.{name} is not a boolean")),
     }
 }
 
-fn required_text<'v>(parent: &'v Members, name: &str, path: &str) -> Result<&'v str, String> {
-    let path = join(path, name);
+fn required_text<'v>(parent: &'v Members, name: &str, path: &Path<'_>) -> Result<&'v str, String> {
+    let path = path.member(name);
     text(parent, name, &path)?.ok_or_else(|| format!("{path} is missing"))
 }
 
 /// Reads a string or an array of strings. An empty array is an error unless `may_be_empty` is set.
-fn text_or_texts<'v>(parent: &'v Members, name: &str, path: &str, may_be_empty: bool) -> Result<Vec<&'v str>, String> {
+fn text_or_texts<'v>(
+    parent: &'v Members,
+    name: &str,
+    path: &Path<'_>,
+    may_be_empty: bool,
+) -> Result<Vec<&'v str>, String> {
     match parent.get(name) {
         None => Ok(Vec::new()),
-        Some(Value::Text(text)) => Ok(vec![text]),
-        Some(Value::Array(list)) => {
+        Some(DocumentValue::Text(text)) => Ok(vec![text]),
+        Some(DocumentValue::Array(list)) => {
             if !may_be_empty {
                 not_empty(list.len(), path)?;
             }
-            let texts: Option<Vec<_>> = list.iter().map(Value::as_text).collect();
+            let texts: Option<Vec<_>> = list.iter().map(DocumentValue::as_text).collect();
             texts.ok_or_else(|| format!("{path} contains a value that is not a string"))
         }
-        Some(_) => Err(format!("{path} is neither a string nor a list of strings")),
+        Some(_) => Err(format!("{path} is neither a string nor an array of strings")),
     }
 }
 
 /// Validates `title`, `description` and their multi-language variants.
-fn texts(parent: &Members, path: &str) -> Checked {
+fn texts(parent: &Members, path: &Path<'_>) -> Checked {
     for name in ["title", "description"] {
-        text(parent, name, &join(path, name))?;
+        text(parent, name, &path.member(name))?;
     }
     for name in ["titles", "descriptions"] {
-        let path = join(path, name);
+        let path = path.member(name);
         if let Some(by_language) = members(parent, name, &path)?
             && by_language.values().any(|value| value.as_text().is_none())
         {
@@ -297,22 +322,12 @@ fn texts(parent: &Members, path: &str) -> Checked {
 }
 
 /// Validates `@type`, which must not declare a Thing Model.
-fn type_declaration(parent: &Members, path: &str) -> Checked {
-    let path = join(path, "@type");
+fn type_declaration(parent: &Members, path: &Path<'_>) -> Checked {
+    let path = path.member("@type");
     match text_or_texts(parent, "@type", &path, true)?.contains(&"tm:ThingModel") {
         true => Err(format!("{path}: a Thing Model cannot be registered as a thing; register it as a fleet")),
         false => Ok(()),
     }
-}
-
-fn join(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
-}
-
-/// Appends a user-defined member name to a path. The name is truncated, because every nested check copies the path.
-fn named(path: &str, name: &str) -> String {
-    let end = name.char_indices().nth(NAME_CHARACTERS_SHOWN).map_or(name.len(), |(end, _)| end);
-    join(path, name.get(..end).unwrap_or_default())
 }
 
 #[cfg(test)]

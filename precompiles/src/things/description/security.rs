@@ -1,6 +1,6 @@
 //! Validates security schemes (TD 1.1, 5.3.3) and the references to them.
 use super::{
-    Checked, Members, join, list, members, named, not_empty, object, required_text, text, text_or_texts, texts,
+    Checked, Members, Path, list, members, not_empty, object, required_text, text, text_or_texts, texts,
     type_declaration,
 };
 
@@ -8,20 +8,21 @@ const IN: &[&str] = &["header", "query", "body", "cookie", "auto"];
 const IN_OF_KEYS: &[&str] = &["header", "query", "body", "cookie", "uri", "auto"];
 
 pub(super) fn check_definitions(thing: &Members) -> Checked {
-    let definitions = members(thing, "securityDefinitions", "securityDefinitions")?;
+    let path = Path::Root.member("securityDefinitions");
+    let definitions = members(thing, "securityDefinitions", &path)?;
     let definitions = definitions.ok_or("securityDefinitions is missing")?;
-    not_empty(definitions.len(), "securityDefinitions")?;
+    not_empty(definitions.len(), &path)?;
     for (name, scheme) in definitions {
-        let path = named("securityDefinitions", name);
+        let path = path.member(name);
         check_scheme(definitions, object(scheme, &path)?, &path)?;
     }
     Ok(())
 }
 
-fn check_scheme(definitions: &Members, scheme: &Members, path: &str) -> Checked {
+fn check_scheme(definitions: &Members, scheme: &Members, path: &Path<'_>) -> Checked {
     texts(scheme, path)?;
     type_declaration(scheme, path)?;
-    text(scheme, "proxy", &join(path, "proxy"))?;
+    text(scheme, "proxy", &path.member("proxy"))?;
     let kind = required_text(scheme, "scheme", path)?;
     let (locations, texts): (&[&str], &[&str]) = match kind {
         "nosec" => (&[], &[]),
@@ -41,36 +42,36 @@ fn check_scheme(definitions: &Members, scheme: &Members, path: &str) -> Checked 
         _ => return Err(format!("{path}.scheme is unknown")),
     };
     for name in texts {
-        text(scheme, name, &join(path, name))?;
+        text(scheme, name, &path.member(name))?;
     }
     one_of(scheme, "in", locations, path)?;
     if kind == "digest" {
         one_of(scheme, "qop", &["auth", "auth-int"], path)?;
     }
     if kind == "oauth2" {
-        text_or_texts(scheme, "scopes", &join(path, "scopes"), true)?;
+        text_or_texts(scheme, "scopes", &path.member("scopes"), true)?;
     }
     Ok(())
 }
 
-fn one_of(scheme: &Members, name: &str, allowed: &[&str], path: &str) -> Checked {
+fn one_of(scheme: &Members, name: &str, allowed: &[&str], path: &Path<'_>) -> Checked {
     if allowed.is_empty() {
         return Ok(());
     }
-    match text(scheme, name, &join(path, name))? {
+    match text(scheme, name, &path.member(name))? {
         Some(value) if !allowed.contains(&value) => Err(format!("{path}.{name} is not one of {}", allowed.join(", "))),
         _ => Ok(()),
     }
 }
 
-fn check_combination(definitions: &Members, scheme: &Members, path: &str) -> Checked {
+fn check_combination(definitions: &Members, scheme: &Members, path: &Path<'_>) -> Checked {
     let (one, all) = (scheme.contains_key("oneOf"), scheme.contains_key("allOf"));
     let member = match (one, all) {
         (true, false) => "oneOf",
         (false, true) => "allOf",
         _ => return Err(format!("{path} needs either oneOf or allOf")),
     };
-    let path = join(path, member);
+    let path = path.member(member);
     let names = list(scheme, member, &path)?.unwrap_or_default();
     if names.len() < 2 {
         return Err(format!("{path} combines fewer than two schemes"));
@@ -85,9 +86,9 @@ fn check_combination(definitions: &Members, scheme: &Members, path: &str) -> Che
 }
 
 /// Validates that the `security` member of a thing or form names only schemes that the thing defines.
-pub(super) fn check_names(thing: &Members, parent: &Members, path: &str) -> Checked {
-    let path = join(path, "security");
-    let defined = members(thing, "securityDefinitions", "securityDefinitions")?;
+pub(super) fn check_names(thing: &Members, parent: &Members, path: &Path<'_>) -> Checked {
+    let path = path.member("security");
+    let defined = members(thing, "securityDefinitions", &Path::Root.member("securityDefinitions"))?;
     for name in text_or_texts(parent, "security", &path, false)? {
         if !defined.is_some_and(|defined| defined.contains_key(name)) {
             return Err(format!("{path} names {name}, which is not defined"));

@@ -28,7 +28,7 @@ fn accepts_a_full_description() {
         "actions": {"toggle": {"safe": false, "input": {"oneOf": [{"type": "null"}]},
             "forms": [{"href": "t", "response": {"contentType": "text/plain"},
                 "additionalResponses": [{"success": false, "schema": "e"}]}]}},
-        "events": {"hot": {"data": {"type": "array", "items": [{"type": "number", "multipleOf": 0.5}]},
+        "events": {"hot": {"data": {"type": "array", "minItems": 10e-1, "maxItems": 1e4096, "items": [{"type": "number", "multipleOf": 0.5}]},
             "forms": [{"href": "h", "subprotocol": "longpoll"}]}}"#;
     check(ID, lamp(more).as_bytes()).unwrap();
     check(ID, lamp("").as_bytes()).unwrap();
@@ -54,13 +54,17 @@ fn errors_name_the_path_of_the_invalid_member() {
         (r#", "properties": {"p": {"forms": [{"href": 1}]}}"#, "properties.p.forms[0].href is not a string"),
         (r#", "properties": {"p": {"type": "float", "forms": [{"href": "x"}]}}"#, "properties.p.type is not one of"),
         (r#", "properties": {"p": {"enum": [], "forms": [{"href": "x"}]}}"#, "properties.p.enum is empty"),
-        (r#", "properties": {"p": {"enum": [1, 1], "forms": [{"href": "x"}]}}"#, "a value twice"),
-        (r#", "properties": {"p": {"enum": [{"a": 10}, 2, {"a": 1e1}], "forms": [{"href": "x"}]}}"#, "a value twice"),
+        (r#", "properties": {"p": {"enum": [1, 1], "forms": [{"href": "x"}]}}"#, "a duplicate value"),
+        (
+            r#", "properties": {"p": {"enum": [{"a": 10}, 2, {"a": 1e1}], "forms": [{"href": "x"}]}}"#,
+            "a duplicate value",
+        ),
         (
             r#", "properties": {"a name of more than 32 characters": 1}"#,
             "properties.a name of more than 32 character is",
         ),
         (r#", "properties": {"p": {"minLength": -1, "forms": [{"href": "x"}]}}"#, "minLength"),
+        (r#", "properties": {"p": {"minLength": 15e-1, "forms": [{"href": "x"}]}}"#, "minLength"),
         (r#", "properties": {"p": {"multipleOf": 0, "forms": [{"href": "x"}]}}"#, "multipleOf"),
         (r#", "properties": {"p": {"readOnly": "yes", "forms": [{"href": "x"}]}}"#, "readOnly"),
         (r#", "properties": {"p": {"forms": [{"href": "x", "op": []}]}}"#, "properties.p.forms[0].op is empty"),
@@ -88,7 +92,7 @@ fn detects_a_duplicate_among_thousands_of_enum_values() {
         lamp(&format!(r#", "properties": {{"p": {{"enum": [{values}{more}], "forms": [{{"href": "x"}}]}}}}"#))
     };
     assert!(check(ID, property("").as_bytes()).is_ok());
-    assert!(error_for(&property(",2999.0")).contains("a value twice"));
+    assert!(error_for(&property(",2999.0")).contains("a duplicate value"));
 }
 
 #[test]

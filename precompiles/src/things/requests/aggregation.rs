@@ -239,7 +239,10 @@ fn by_median(
     // Sort by value, and then by encoding to order different encodings of the same value.
     frame.charge_words(numbers.len().saturating_mul(256), prices::ABI_WORD_GAS)?;
     let smallest = numbers.iter().map(|((_, exponent), _)| *exponent).min().unwrap_or_default();
-    let mut sorted: Vec<_> = numbers.into_iter().map(|(value, bytes)| (at_exponent(value, smallest), bytes)).collect();
+    let mut sorted: Vec<_> = numbers
+        .into_iter()
+        .map(|((number, exponent), bytes)| (at_exponent(number, exponent, smallest), bytes))
+        .collect();
     sorted.sort();
     let lower = sorted.len().saturating_sub(1) >> 1;
     match sorted.get(lower) {
@@ -263,7 +266,7 @@ fn decimal(result: &[u8]) -> Option<(I256, i8)> {
 }
 
 #[allow(clippy::arithmetic_side_effects, reason = "numbers of any size; exponents differ by 255 at most")]
-fn at_exponent((number, exponent): (I256, i8), smallest: i8) -> BigInt {
+fn at_exponent(number: I256, exponent: i8, smallest: i8) -> BigInt {
     let digits = i16::from(exponent).saturating_sub(i16::from(smallest));
     let factor = BigInt::from(10u8).pow(u32::try_from(digits).unwrap_or_default());
     BigInt::from_signed_bytes_be(&number.to_be_bytes::<32>()) * factor

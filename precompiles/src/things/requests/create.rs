@@ -163,7 +163,7 @@ fn check(frame: &Frame<'_>, arguments: &IThings::Request, source: &RequestSource
 /// Checks that the thing has the affordance, and returns whether the affordance allows the request's mapping.
 fn check_affordance(frame: &mut Frame<'_>, thing: &Thing, arguments: &IThings::Request) -> Result<bool> {
     let document = thing.description(frame)?;
-    frame.charge_words(document.len(), description::CHECK_WORD_GAS)?;
+    description::charge(frame, &document)?;
     let (kind, missing) = match arguments.operation {
         Operation::InvokeAction => ("actions", RequestFault::UnknownAction),
         _ => ("properties", RequestFault::UnknownProperty),

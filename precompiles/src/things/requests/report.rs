@@ -13,13 +13,18 @@ use crate::{
         IThings::{self, Aggregation, ReportFault, Status},
         Result, balances, custom,
         queue::{self, ScheduledCall},
+        triggers::Inbox,
     },
 };
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::{CONTENT_PROOF_BYTES_MAX, REQUEST_RESULT_BYTES_MAX};
 use pervade_contracts::IPrecompile::Limit;
 
-pub(in crate::things) fn report(frame: &mut Frame<'_>, call: IThings::reportCall) -> Result<IThings::reportReturn> {
+pub(in crate::things) fn report(
+    frame: &mut Frame<'_>,
+    call: IThings::reportCall,
+    inbox: &mut Inbox,
+) -> Result<IThings::reportReturn> {
     let mut request = Request::load(frame, call.requestId)?;
     if !request.is_open() {
         return Err(wrong_status(request.status()));
@@ -56,7 +61,7 @@ pub(in crate::things) fn report(frame: &mut Frame<'_>, call: IThings::reportCall
     } else {
         queue::push(frame, request.requester(), ScheduledCall::Request(request.id))?;
     }
-    response::record_and_evaluate(frame, &request, &outcome, &signers)?;
+    response::record(frame, &request, &outcome, &signers, observed_at_ms, inbox)?;
     Ok(IThings::reportReturn {})
 }
 

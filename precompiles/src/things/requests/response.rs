@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Gateways decode with [`READ_AT_SECONDS`] as the current time. The chain shifts such timestamps so that they are
-//! relative to the median of the gateways' observation times.
+//! relative to the median of the gateways' observation times, and then applies the mapping's tolerances.
 use super::{MAPPING_FAILED, Request, TOO_LARGE, source::RequestSource};
 use crate::{
     Frame, prices,
@@ -15,12 +15,13 @@ use crate::{
         IThings::{self, Aggregation},
         Result, TrustLevel, custom,
         entry::Thing,
-        observations::ThingObservations,
-        triggers,
+        observations::{ThingObservations, load_decoder, message_time, unless_reverted},
+        triggers::{AcceptedMessage, Inbox},
     },
 };
 use alloy_primitives::{Address, Bytes};
 use pervade_chainspec::params::{OBSERVED_AHEAD_MS_MAX, READ_AT_SECONDS, THINGS_ADDRESS};
+use pervade_semantics::{DecodedPayload, Error, EventTime, TimeSource, ValueRejected};
 
 const READ_AT_MS: u64 = READ_AT_SECONDS * 1_000;
 
@@ -66,12 +67,9 @@ pub(super) fn resolve(
     let decoded = if by_gateways && source == RequestSource::Thing {
         read_by_gateways(frame, request, &payload, observed_at_ms)?
     } else {
-        let thing = request.thing(frame)?;
-        match ThingObservations::read(frame, thing, mapping, &payload, observed_at_ms)? {
-            Some(decoded) => decoded,
-            None => return Ok(RequestOutcome::failure(MAPPING_FAILED)),
-        }
+        read_on_chain(frame, request, &source, &payload, observed_at_ms)?
     };
+    let Some(decoded) = decoded else { return Ok(RequestOutcome::failure(MAPPING_FAILED)) };
     let result = semantics::encode(frame, &decoded.payload.observations)?;
     if result.len() > max_bytes {
         return Ok(RequestOutcome::failure(TOO_LARGE));
@@ -79,46 +77,77 @@ pub(super) fn resolve(
     Ok(RequestOutcome { code: 0, result, decoded: Some(decoded) })
 }
 
+/// Decodes a raw response or a fetched document. Returns `None` if the mapping rejects it.
+fn read_on_chain(
+    frame: &mut Frame<'_>,
+    request: &Request,
+    source: &RequestSource,
+    payload: &[u8],
+    observed_at_ms: u64,
+) -> Result<Option<ThingObservations>> {
+    let (thing, mapping) = (request.thing(frame)?, request.mapping(frame)?);
+    let Some(decoder) = load_decoder(frame, mapping)? else { return Ok(None) };
+    let payload_hash = frame.keccak(payload)?;
+    if *source == RequestSource::Thing {
+        return ThingObservations::read(frame, thing, decoder, payload, payload_hash, observed_at_ms);
+    }
+    let decoded = unless_reverted(decoder.read_document(frame, thing, payload, observed_at_ms))?;
+    Ok(decoded.map(|payload| ThingObservations { decoder, payload, payload_hash }))
+}
+
 /// Validates observations that gateways decoded. A non-canonical encoding is an invalid proof, however many gateways
-/// signed it.
+/// signed it. Returns `None` if the mapping rejects every observation as too old.
 fn read_by_gateways(
     frame: &mut Frame<'_>,
     request: &Request,
     encoded: &[u8],
     observed_at_ms: u64,
-) -> Result<ThingObservations> {
+) -> Result<Option<ThingObservations>> {
     let mapping = request.mapping(frame)?;
     let decoder = PayloadDecoder::load(frame, mapping)?;
-    let Some(mut observations) = decoder.decode(frame, encoded)? else {
+    let Some(observations) = decoder.decode(frame, encoded)? else {
         return Err(custom(&IThings::InvalidProof {}));
     };
     frame.charge_words(observations.len().saturating_mul(32), prices::ABI_WORD_GAS)?;
-    for observation in &mut observations {
-        observation.time_ms = match observation.time_ms {
-            // The payload had no timestamp, and the gateway decoded it with time 0.
-            0 => observed_at_ms,
-            // Later timestamps are absolute. Even a clock that was never set starts in 1980.
-            time_ms if time_ms <= READ_AT_MS.saturating_add(OBSERVED_AHEAD_MS_MAX) => {
-                observed_at_ms.saturating_add(time_ms).saturating_sub(READ_AT_MS)
-            }
-            time_ms => time_ms,
+    let now = message_time(frame, observed_at_ms);
+    let mut payload = DecodedPayload::default();
+    for mut observation in observations {
+        // Later timestamps are absolute. Those of a clock that restarted in 1970 are still years old after the shift.
+        if observation.time_ms <= READ_AT_MS.saturating_add(OBSERVED_AHEAD_MS_MAX) {
+            observation.time_ms = now.ms.saturating_add(observation.time_ms).saturating_sub(READ_AT_MS);
+        }
+        let time = match observation.time_source {
+            TimeSource::Message => Ok(now),
+            TimeSource::Fallback => Ok(EventTime { source: TimeSource::Fallback, ..now }),
+            TimeSource::Payload => decoder.check_time(&observation, now),
         };
+        match time {
+            Ok(time) => {
+                (observation.time_ms, observation.time_source) = (time.ms, time.source);
+                payload.observations.push(observation);
+            }
+            Err(Error::TimeAhead { .. }) => return Err(custom(&IThings::InvalidProof {})),
+            Err(reason) => {
+                payload.rejected.push(ValueRejected { rule: String::new(), property: observation.property, reason });
+            }
+        }
     }
     let payload_hash = frame.keccak(encoded)?;
-    let decoded = pervade_semantics::DecodedPayload { observations, rejected: Vec::new() };
-    let decoded = ThingObservations { decoder, payload: decoded, payload_hash };
-    if decoded.is_ahead(frame) { Err(custom(&IThings::InvalidProof {})) } else { Ok(decoded) }
+    let is_usable = payload.rejected.is_empty() || !payload.observations.is_empty();
+    Ok(is_usable.then_some(ThingObservations { decoder, payload, payload_hash }))
 }
 
-/// Stores the outcome's observations as the thing's latest values and evaluates its triggers.
+/// Stores the outcome's observations as the thing's latest values and passes them on to its triggers.
 ///
 /// This does nothing if the affordance does not allow the mapping, the thing was registered again since the request was
-/// created, or the trust level is below the thing's minimum.
-pub(super) fn record_and_evaluate(
+/// created, the trust level is below the thing's minimum, or the result rests on gateways that have changed since.
+pub(super) fn record(
     frame: &mut Frame<'_>,
     request: &Request,
     outcome: &RequestOutcome,
     signers: &[Address],
+    observed_at_ms: u64,
+    inbox: &mut Inbox,
 ) -> Result<()> {
     let Some(decoded) = outcome.decoded.as_ref().filter(|_| request.updates_latest()) else { return Ok(()) };
     let id = request.thing(frame)?;
@@ -135,6 +164,10 @@ pub(super) fn record_and_evaluate(
         return Ok(());
     }
     if trust_level != TrustLevel::Device {
+        // Otherwise an owner could open a request for its own gateways, and forge readings under a later binding grant.
+        if request.gateways(frame)? != thing.gateways(frame)? {
+            return Ok(());
+        }
         let gateway = if trust_level == TrustLevel::Gateway { signers.first().copied() } else { None };
         let (gateway, payload_hash) = (gateway.unwrap_or_default(), decoded.payload_hash);
         let event = IThings::GatewayAttested {
@@ -146,6 +179,8 @@ pub(super) fn record_and_evaluate(
         };
         frame.emit(THINGS_ADDRESS, &event)?;
     }
-    let observations = decoded.record(frame, id, trust_level)?;
-    triggers::observe(frame, &triggers::ReportingThing::new(id, thing), &observations, trust_level)
+    decoded.record(frame, id, trust_level)?;
+    let (mapping, time_ms) = (request.mapping(frame)?, message_time(frame, observed_at_ms).ms);
+    inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(decoded));
+    Ok(())
 }

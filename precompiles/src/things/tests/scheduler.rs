@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, U256};
-use pervade_chainspec::params::{STALE_ITEMS_MAX, THINGS_ADDRESS};
+use pervade_chainspec::params::{STALE_ITEMS_MAX, THINGS_ADDRESS, TIMER_CHECKS_MAX};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -47,6 +47,21 @@ fn a_block_removes_a_bounded_number_of_stale_entries() {
             for id in 0..count {
                 queue::push(frame, payer(1), ScheduledCall::Trigger(U256::from(id + 1)))?;
             }
+            assert!(plan(frame, 1 << 40)?.is_empty());
+            Ok(queue::front(frame)?.is_some())
+        });
+        assert_eq!(left.unwrap(), is_left, "{count}");
+    }
+}
+
+#[test]
+fn a_block_checks_a_bounded_number_of_timers() {
+    for (count, is_left) in [(TIMER_CHECKS_MAX, false), (TIMER_CHECKS_MAX + 1, true)] {
+        let left = host().run(THINGS_ADDRESS, |frame| {
+            for id in 0..count {
+                wheel::put(frame, NOW, payer(1), QueueEntry::Timer(U256::from(id + 1)))?;
+            }
+            promote(frame)?;
             assert!(plan(frame, 1 << 40)?.is_empty());
             Ok(queue::front(frame)?.is_some())
         });
@@ -101,7 +116,7 @@ proptest! {
                     let Some(time) = wheel::first(frame)? else { return Ok((None, None)) };
                     let account = wheel::take(frame, time)?;
                     let mut items = Vec::new();
-                    while let Some(ScheduledCall::Trigger(id)) = wheel::item(frame, time, account)? {
+                    while let Some(QueueEntry::Call(ScheduledCall::Trigger(id))) = wheel::item(frame, time, account)? {
                         items.push(id);
                         let others = wheel::drop_item(frame, time, account)?;
                         assert_eq!(others, wheel::item(frame, time, account)?.is_some());

@@ -3,13 +3,11 @@ use super::host;
 use crate::{
     memory_host::{MemoryHost, NOW},
     things::{
-        IThings::{self as abi, KeyType, TrustLevel},
-        ScheduledCall, Things,
-        queue::{self, QueueEntry},
-        triggers::{Trigger, settle},
+        IThings::{self as abi, Firing, FiringKind, KeyType, TriggerStatus, TrustLevel},
+        Things, plan, start_call,
     },
 };
-use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, SolStruct, SolValue};
 use pervade_chainspec::params::{SAME_MESSAGE_SECONDS, THINGS_ADDRESS};
 use pervade_contracts::{DeviceMessage, Register, Takeover, digest};
@@ -23,7 +21,7 @@ use std::{
 const ACCOUNTS: u8 = 5;
 const KEYS: u8 = 2;
 const IDS: [&str; 2] = ["urn:example:door", "urn:example:lamp"];
-/// The maximum number of triggers in a session. It is below one account's share of a watcher list.
+/// The maximum number of triggers in a session. It is below one account's share of a thing's triggers.
 const TRIGGERS_MAX: usize = 30;
 const WATCH: u8 = 1 << 3;
 const DESCRIPTION: &[u8] = br#"{"@context":"https://www.w3.org/2022/wot/td/v1.1","title":"A thing",
@@ -74,21 +72,15 @@ impl ModelThing {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    Armed,
-    Queued,
-    Suspended,
-    Done,
-}
-
 struct ModelTrigger {
     owner: Address,
     thing: B256,
     generation: u64,
     minimum: u8,
-    state: State,
-    firings: u32,
+    status: TriggerStatus,
+    firings: u64,
+    /// The number of firings that have been delivered or discarded.
+    settled: u64,
 }
 
 /// The attestations of one payload: the time of the last one, the count per gateway, and the acceptances per trust
@@ -114,7 +106,7 @@ impl Session {
     }
 
     fn call<C: SolCall>(&mut self, caller: Address, call: &C) -> Option<C::Return> {
-        let output = self.host.call((THINGS_ADDRESS, &Things), (caller, self.now), &call.abi_encode());
+        let output = self.host.call(THINGS_ADDRESS, &Things, caller, self.now, &call.abi_encode());
         output.ok().map(|output| C::abi_decode_returns(&output).unwrap())
     }
 
@@ -133,7 +125,7 @@ impl Session {
         let by = account(caller);
         match operation {
             0..=2 => self.register(by, target, variant),
-            3..=5 => self.manage(by, self.any(target), (operation, variant)),
+            3..=5 => self.manage(by, self.any(target), operation, variant),
             6 => self.grant(by, self.any(target), variant),
             7 => self.set_min_trust_level(by, self.any(target), variant),
             8..=9 => self.create_trigger(by, self.any(target), variant),
@@ -190,7 +182,7 @@ impl Session {
         self.things.get_mut(&thing).filter(|known| known.is_registered && known.owner == by)
     }
 
-    fn manage(&mut self, by: Address, thing: B256, (operation, variant): (u8, u8)) {
+    fn manage(&mut self, by: Address, thing: B256, operation: u8, variant: u8) {
         let key = (variant & 1 == 0).then_some(variant >> 1 & 1);
         let owner = account(variant);
         let known = self.owned(by, thing);
@@ -212,6 +204,9 @@ impl Session {
             _ => self.call(by, &abi::retireCall { thing }).is_some(),
         };
         assert_eq!(done, may, "rotateKey, transferThing, retire");
+        if may {
+            self.review_triggers(thing, None);
+        }
     }
 
     fn grant(&mut self, by: Address, thing: B256, variant: u8) {
@@ -223,6 +218,26 @@ impl Session {
             known.grants.insert(consumer, (operations, expiry));
         }
         assert_eq!(self.call(by, &abi::grantCall { thing, consumer, operations, expiry }).is_some(), may, "grant");
+        if may {
+            self.review_triggers(thing, Some(consumer));
+        }
+    }
+
+    /// Ends or suspends the triggers on a thing, or only those of `owner`, that may no longer watch it.
+    fn review_triggers(&mut self, thing: B256, owner: Option<Address>) {
+        let known = &self.things[&thing];
+        let is_affected = |trigger: &&mut ModelTrigger| {
+            trigger.thing == thing
+                && trigger.status != TriggerStatus::Ended
+                && owner.is_none_or(|owner| owner == trigger.owner)
+        };
+        for trigger in self.triggers.iter_mut().filter(is_affected) {
+            if !known.is_registered {
+                trigger.status = TriggerStatus::Ended;
+            } else if !known.allows_watch(trigger.owner, self.now) {
+                trigger.status = TriggerStatus::Suspended;
+            }
+        }
     }
 
     /// Sets the minimum trust level and the gateways.
@@ -237,6 +252,9 @@ impl Session {
         let minimum = TrustLevel::try_from(variant & 3).unwrap();
         assert_eq!(self.call(by, &abi::setMinTrustLevelCall { thing, minimum }).is_some(), may, "setMinTrustLevel");
         assert_eq!(self.call(by, &abi::assignGatewaysCall { thing, gateways }).is_some(), may, "assignGateways");
+        if may {
+            self.review_triggers(thing, None);
+        }
     }
 
     fn create_trigger(&mut self, by: Address, thing: B256, variant: u8) {
@@ -246,33 +264,16 @@ impl Session {
         let now = self.now;
         let known = self.things.get(&thing).filter(|known| known.is_registered && known.allows_watch(by, now));
         let generation = known.map(|known| known.generation);
-        let trigger = abi::Trigger {
-            kind: abi::TriggerKind::Published,
-            thing,
-            otherThing: B256::ZERO,
-            model: B256::ZERO,
-            property: B256::ZERO,
-            comparison: abi::Comparison::Less,
-            threshold: I256::ZERO,
-            exponent: 0,
-            hysteresis: U256::ZERO,
-            radiusMeters: 0,
-            maxAge: 0,
-            firstTime: 0,
-            interval: 0,
-            maxFirings: 0,
-            action: [1; 4].into(),
-            actionGas: 100_000,
-            maxFeePerGas: 0,
-        };
         let minimum = variant & 3;
-        let id = self.call(
-            by,
-            &abi::createTriggerWithTrustLevelCall { trigger, minimum: TrustLevel::try_from(minimum).unwrap() },
-        );
+        let trigger = abi::Trigger {
+            thing,
+            minTrustLevel: TrustLevel::try_from(minimum).unwrap(),
+            ..abi::Trigger::new(abi::TriggerKind::Published, [1; 4], 100_000, 0)
+        };
+        let id = self.call(by, &abi::createTriggerCall { trigger });
         if let Some(generation) = generation {
-            let state = State::Armed;
-            self.triggers.push(ModelTrigger { owner: by, thing, generation, minimum, state, firings: 0 });
+            let status = TriggerStatus::Active;
+            self.triggers.push(ModelTrigger { owner: by, thing, generation, minimum, status, firings: 0, settled: 0 });
         }
         assert_eq!(id, generation.map(|_| U256::from(self.triggers.len())), "createTrigger");
     }
@@ -281,10 +282,14 @@ impl Session {
         let index = usize::from(target) % TRIGGERS_MAX;
         let may = self.triggers.get(index).is_some_and(|trigger| {
             let owns = self.things.get(&trigger.thing).is_some_and(|known| known.is_registered && known.owner == by);
-            trigger.state != State::Done && (trigger.owner == by || owns)
+            trigger.owner == by || (owns && trigger.status != TriggerStatus::Ended)
         });
         if may {
-            self.triggers[index].state = State::Done;
+            let trigger = &mut self.triggers[index];
+            trigger.status = TriggerStatus::Ended;
+            if trigger.owner == by {
+                trigger.settled = trigger.firings;
+            }
         }
         let call = abi::deleteTriggerCall { triggerId: U256::from(index + 1) };
         assert_eq!(self.call(by, &call).is_some(), may, "deleteTrigger");
@@ -298,10 +303,11 @@ impl Session {
 
     fn resume_trigger(&mut self, by: Address, target: u8) {
         let index = usize::from(target) % TRIGGERS_MAX;
-        let is_resumable = |trigger: &&ModelTrigger| trigger.state == State::Suspended && self.is_permitted(trigger);
+        let is_resumable =
+            |trigger: &&ModelTrigger| trigger.status == TriggerStatus::Suspended && self.is_permitted(trigger);
         let may = self.triggers.get(index).filter(is_resumable).is_some();
         if may {
-            self.triggers[index].state = State::Armed;
+            self.triggers[index].status = TriggerStatus::Active;
         }
         assert_eq!(
             self.call(by, &abi::resumeTriggerCall { triggerId: U256::from(index + 1) }).is_some(),
@@ -385,39 +391,30 @@ impl Session {
 
     /// Updates the model's triggers for a message that was accepted with this trust level.
     fn expect_firings(&mut self, thing: B256, trust_level: u8) {
-        let generation = self.things[&thing].generation;
-        for index in 0..self.triggers.len() {
-            let trigger = &self.triggers[index];
-            let applies = trigger.state == State::Armed && trigger.thing == thing && trigger.generation == generation;
-            if applies && trust_level >= trigger.minimum {
-                let state = if self.is_permitted(trigger) { State::Queued } else { State::Suspended };
-                self.triggers[index].state = state;
-            }
+        self.review_triggers(thing, None);
+        for trigger in &mut self.triggers {
+            let applies = trigger.status == TriggerStatus::Active && trigger.thing == thing;
+            trigger.firings += u64::from(applies && trust_level >= trigger.minimum);
         }
     }
 
-    /// Simulates the end-of-block phase, in which the actions of fired triggers run.
+    /// Simulates the end-of-block phase, which delivers every queued firing in order.
     fn run_actions(&mut self) {
-        let ran = self.host.run(THINGS_ADDRESS, |frame| {
-            let mut ran = BTreeSet::new();
-            while let Some((payer, entry)) = queue::front(frame)? {
-                queue::pop(frame, payer)?;
-                if let QueueEntry::Call(ScheduledCall::Trigger(id)) = entry
-                    && let Some(mut trigger) = Trigger::queued(frame, id)?
-                {
-                    settle(frame, &mut trigger, false)?;
-                    ran.insert(id.to::<usize>() - 1);
-                }
+        let mut calls = Vec::new();
+        let planned = self.host.run(THINGS_ADDRESS, |frame| {
+            for (item, _) in plan(frame, 1 << 40)? {
+                calls.extend(start_call(frame, item)?);
             }
-            Ok(ran)
+            Ok(())
         });
-        let ran = ran.unwrap();
-        for (index, trigger) in self.triggers.iter_mut().enumerate() {
-            assert_eq!(ran.contains(&index), trigger.state == State::Queued, "trigger {}", index + 1);
-            if trigger.state == State::Queued {
-                (trigger.state, trigger.firings) = (State::Armed, trigger.firings + 1);
-            }
+        planned.unwrap();
+        for call in calls {
+            let (id, firing) = <(U256, Firing)>::abi_decode_params(&call.input[4..]).unwrap();
+            let trigger = &mut self.triggers[id.to::<usize>() - 1];
+            trigger.settled += u64::from(firing.kind == FiringKind::Triggered);
+            assert!(call.to == trigger.owner && [0, trigger.settled].contains(&firing.number), "trigger {id}");
         }
+        assert!(self.triggers.iter().all(|trigger| trigger.settled == trigger.firings));
     }
 
     /// Asserts that all getters agree with the model.
@@ -443,8 +440,8 @@ impl Session {
         for index in 0..self.triggers.len() {
             let output = self.call(anyone, &abi::triggerOfCall { triggerId: U256::from(index + 1) }).unwrap();
             let trigger = &self.triggers[index];
-            let expected = (trigger.owner, trigger.firings, trigger.state == State::Suspended);
-            assert_eq!((output.owner, output.firings, output.suspended), expected, "trigger {}", index + 1);
+            let expected = (trigger.owner, trigger.firings, trigger.status);
+            assert_eq!((output.owner, output.firings, output.status), expected, "trigger {}", index + 1);
         }
     }
 }
@@ -455,6 +452,7 @@ fn check_many(sessions: u32) {
     let checked = runner.run(&prop::collection::vec(choice, 1..200), |choices| {
         let mut session = Session::new();
         choices.into_iter().for_each(|choice| session.step(choice));
+        session.run_actions();
         session.compare();
         Ok(())
     });

@@ -1,416 +1,292 @@
-//! [`Trigger`]: accessors for a stored trigger. The parent module describes the layout.
-use crate::{
-    Frame,
-    slots::{Field, offset, word},
-    things::{IThings, Result, ScheduledCall, TRIGGERS, TrustLevel, custom},
+//! [`Trigger`]: a stored trigger. It is loaded as a whole, changed in memory, and written back by [`Trigger::save`].
+use super::{
+    definition::{self, DEPOSIT_CALLS},
+    list::Watched,
+    outbox::{Closing, Outbox},
+    pack,
 };
-use alloy_primitives::{Address, B256, FixedBytes, I256, U256};
+use crate::{
+    Frame, PrecompileError, prices,
+    slots::{Field, offset, word},
+    things::{
+        IThings::{self, SuspensionReason, TriggerStatus},
+        Result, TRIGGERS, balances, custom,
+        queue::{self, ScheduledCall},
+    },
+};
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 
+/// The offsets of the head, outbox and marks words.
+const WORDS: [u64; 3] = [0, 2, 3];
+const DEFINITION: u64 = 1;
+const ENTRIES: u64 = 4;
+const SUBJECT_STATES: u64 = 5;
+const SHARED_STATE: u64 = 6;
+
+// The head word.
 const OWNER: Field = Field::new(0, 160);
-const KIND: Field = Field::new(160, 8);
-const COMPARISON: Field = Field::new(168, 8);
-const EXPONENT: Field = Field::new(176, 8);
-const STATE: Field = Field::new(184, 8);
-const MIN_TRUST_LEVEL: Field = Field::new(192, 8);
-const RADIUS: Field = Field::new(0, 32);
-const MAX_AGE: Field = Field::new(32, 64);
-const FIRST_TIME: Field = Field::new(96, 64);
-const INTERVAL: Field = Field::new(160, 64);
-const ACTION: Field = Field::new(0, 32);
-const ACTION_GAS: Field = Field::new(32, 32);
-const MAX_FIRINGS: Field = Field::new(64, 32);
-const FIRINGS: Field = Field::new(96, 32);
-const MAX_FEE: Field = Field::new(128, 128);
-const LAST_FIRING: Field = Field::new(0, 64);
-const SCHEDULED: Field = Field::new(64, 64);
-const GENERATION: Field = Field::new(128, 64);
-const OTHER_GENERATION: Field = Field::new(192, 64);
-const FIRED_EXPONENT: Field = Field::new(0, 8);
-const FIRED_TIME: Field = Field::new(8, 64);
-const MET: Field = Field::new(72, 64);
-const OTHER_MET: Field = Field::new(136, 64);
-/// The fields of a trigger's item in the queue.
-const ITEM_TRIGGER: Field = Field::new(0, 64);
-const ITEM_INSTANCE: Field = Field::new(64, 184);
+const STATUS: Field = Field::new(160, 2);
+const REASON: Field = Field::new(162, 2);
+const IS_LOG_PENDING: Field = Field::new(164, 1);
+const CLOSING: Field = Field::new(165, 2);
+const IS_HELD: Field = Field::new(167, 1);
+const IS_SCHEDULED: Field = Field::new(168, 1);
+const AWAITS_FIRST_READING: Field = Field::new(169, 1);
+const IS_RECONFIGURED: Field = Field::new(170, 1);
+const DEPOSIT: Field = Field::new(171, 2);
+const PLACES: [Field; 2] = [Field::new(176, 8), Field::new(184, 8)];
+const PLANNED: Field = Field::new(192, 16);
+// The outbox word.
+const HEAD: Field = Field::new(0, 40);
+const TAIL: Field = Field::new(40, 40);
+const FIRINGS: Field = Field::new(80, 40);
+const DELIVERED: Field = Field::new(120, 40);
+const DROPPED: Field = Field::new(160, 48);
+const CARRIED: Field = Field::new(208, 48);
+// The marks word. Its highest bit is always set, so that recording skipped messages never costs a new slot.
+const REVISIONS: [Field; 2] = [Field::new(0, 32), Field::new(32, 32)];
+const SKIPPED_SEEN: Field = Field::new(64, 40);
+const SKIPPED: Field = Field::new(104, 40);
+const MESSAGES_SEEN: Field = Field::new(144, 40);
+const MISSED: Field = Field::new(184, 16);
+const RESUMED_AT: Field = Field::new(200, 40);
+const IS_IN_USE: Field = Field::new(255, 1);
 
-/// The state of a trigger.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::things) enum TriggerState {
-    /// The trigger can fire.
-    Armed = 1,
-    /// The trigger has fired, and is re-armed when the value moves back by the hysteresis.
-    Fired = 2,
-    /// The action is in the queue.
-    Queued = 3,
-    /// The owner could not pay or lost its grant.
-    Suspended = 4,
-    /// The trigger was deleted or has reached its last firing.
-    Done = 5,
-}
+/// The key of a thing and subject: the low bits of their hash. A timer holds it next to the trigger's ID.
+const SUBJECT_KEY: Field = Field::new(0, 184);
 
-/// The observation or time that fired a trigger.
-#[derive(Debug, Clone, Copy, Default)]
-pub(in crate::things) struct Cause {
-    /// The thing that reported the observation, and the other thing.
-    pub(in crate::things) things: (B256, B256),
-    pub(in crate::things) number: I256,
-    pub(in crate::things) exponent: i8,
-    pub(in crate::things) time_ms: u64,
-    /// For an encounter, the times of the reports by `thing` and by `otherThing`, in Unix milliseconds.
-    pub(in crate::things) met_ms: (u64, u64),
-}
-
-impl TriggerState {
-    fn from_head(head: U256) -> Self {
-        match STATE.get_u64(head) {
-            0 | 1 => Self::Armed,
-            2 => Self::Fired,
-            3 => Self::Queued,
-            4 => Self::Suspended,
-            _ => Self::Done,
-        }
-    }
-}
-
-/// A stored trigger.
-#[derive(Debug, Clone, Copy)]
+/// A trigger.
+#[derive(Debug, Clone)]
 pub(in crate::things) struct Trigger {
-    pub(in crate::things) id: U256,
+    pub(super) id: U256,
+    pub(super) owner: Address,
+    pub(super) config: IThings::Trigger,
+    /// The zero, one or two things that the trigger watches.
+    pub(super) watches: Vec<Watch>,
+    pub(super) status: TriggerStatus,
+    pub(super) reason: SuspensionReason,
+    /// Whether the status has changed outside of a transaction, so that its log is still to be emitted.
+    pub(super) is_log_pending: bool,
+    /// The number of calls for which the deposit is still reserved.
+    pub(super) deposit_calls: u64,
+    pub(super) outbox: Outbox,
+    /// Whether the queue of scheduled calls or the timer wheel has an entry for the trigger's next call.
+    pub(super) is_scheduled: bool,
+    /// The number of this block's system transactions that will call the action.
+    pub(super) planned: u64,
+    /// Whether a `Silence` trigger on a single thing has not had any reading yet.
+    pub(super) awaits_first_reading: bool,
+    pub(super) marks: Marks,
     slot: U256,
-    head: U256,
-    /// For a trigger on a fleet, the instance that is being evaluated.
-    instance: Option<Instance>,
+    stored: [U256; 3],
 }
 
-/// The state of a fleet trigger for one instance.
+/// A trigger's relation to one thing or fleet.
 #[derive(Debug, Clone, Copy)]
-struct Instance {
-    item: U256,
-    slot: U256,
-    head: U256,
+pub(super) struct Watch {
+    pub(super) thing: Watched,
+    /// The trigger's place in the thing's list.
+    pub(super) place: u32,
+    /// For an instance, the number of changes to its fleet that the trigger has been notified of.
+    pub(super) revision: u64,
 }
+
+/// The values from which a trigger's notices are computed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Marks {
+    /// Whether a `Reconfigured` notice is waiting to be queued.
+    pub(super) is_reconfigured: bool,
+    /// The value of a `Skipped` notice that is waiting to be queued.
+    pub(super) skipped: u64,
+    /// The skipped messages of the trigger's lists that have been accounted for.
+    pub(super) skipped_seen: u64,
+    /// The messages that the trigger's lists had counted when it was suspended.
+    pub(super) messages_seen: u64,
+    /// The messages that the trigger missed in the call that suspended it.
+    pub(super) missed: u64,
+    /// The time of the last resumption in Unix seconds.
+    pub(super) resumed_at: u64,
+}
+
+/// The blob of a trigger: its configuration and the generations of its two things.
+type Definition = (IThings::Trigger, u64, u64);
 
 impl Trigger {
-    /// Loads a trigger by its ID or by its item in the queue.
-    pub(in crate::things) fn find(frame: &mut Frame<'_>, item: U256) -> Result<Option<Self>> {
-        let id = ITEM_TRIGGER.get(item);
-        let slot = frame.mapping_of(TRIGGERS, id)?;
-        let head = frame.load(THINGS_ADDRESS, slot)?;
-        if head.is_zero() {
-            return Ok(None);
-        }
-        let trigger = Self { id, slot, head, instance: None };
-        Ok(Some(if item == id { trigger } else { trigger.with_item(frame, item)? }))
-    }
-
-    /// Returns a fleet trigger with the state for one generation of an instance.
-    pub(super) fn for_instance(self, frame: &mut Frame<'_>, (thing, generation): (B256, u64)) -> Result<Self> {
-        let hash = frame.keccak(&[thing, U256::from(generation).into()].concat())?;
-        self.with_item(frame, ITEM_INSTANCE.set(self.id, ITEM_INSTANCE.get(word(hash))))
-    }
-
-    fn with_item(self, frame: &mut Frame<'_>, item: U256) -> Result<Self> {
-        let slot = frame.mapping_of(TRIGGERS, item)?;
-        Ok(Self { instance: Some(Instance { item, slot, head: frame.load(THINGS_ADDRESS, slot)? }), ..self })
-    }
-
-    /// Returns the scheduled call for the trigger's action.
-    pub(super) fn item(&self) -> ScheduledCall {
-        ScheduledCall::Trigger(self.instance.map_or(self.id, |instance| instance.item))
-    }
-
-    /// Extracts the trigger's ID from an item in the queue.
-    pub(in crate::things) fn id_of(item: U256) -> U256 {
-        ITEM_TRIGGER.get(item)
-    }
-
-    /// Loads a trigger if its action is queued.
-    pub(in crate::things) fn queued(frame: &mut Frame<'_>, id: U256) -> Result<Option<Self>> {
-        Ok(Self::find(frame, id)?.filter(Self::is_queued))
-    }
-
-    /// Returns whether the action is queued or running.
-    pub(in crate::things) fn is_queued(&self) -> bool {
-        self.state() == TriggerState::Queued
-    }
-
-    /// Returns whether the trigger is suspended.
-    pub(in crate::things) fn is_suspended(&self) -> bool {
-        self.state() == TriggerState::Suspended
-    }
-
-    pub(super) fn load(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
-        let found = Self::find(frame, id)?.filter(|trigger| trigger.id == id);
-        found.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
-    }
-
-    /// Stores a new trigger that watches the given generations of its two things.
+    /// Stores the definition of a new, active trigger with a full deposit. The rest is stored by [`Self::save`].
     pub(super) fn create(
         frame: &mut Frame<'_>,
         id: U256,
-        owner: Address,
-        (definition, minimum): (&IThings::Trigger, TrustLevel),
-        (generation, other): (u64, u64),
+        config: IThings::Trigger,
+        watches: Vec<Watch>,
     ) -> Result<Self> {
         let slot = frame.mapping_of(TRIGGERS, id)?;
-        let head = OWNER.set_address(U256::ZERO, owner);
-        let head = KIND.set_u64(head, u64::from(definition.kind as u8));
-        let head = COMPARISON.set_u64(head, u64::from(definition.comparison as u8));
-        let head = EXPONENT.set_u64(head, u64::from(definition.exponent.to_be_bytes()[0]));
-        let head = MIN_TRUST_LEVEL.set_u64(STATE.set_u64(head, TriggerState::Armed as u64), u64::from(minimum as u8));
-        frame.store(THINGS_ADDRESS, slot, head)?;
-        let times = RADIUS.set_u64(U256::ZERO, definition.radiusMeters.into());
-        let times = MAX_AGE.set_u64(times, definition.maxAge);
-        let times = INTERVAL.set_u64(FIRST_TIME.set_u64(times, definition.firstTime), definition.interval);
-        let action = ACTION.set(U256::ZERO, U256::from_be_slice(definition.action.as_slice()));
-        let action = ACTION_GAS.set_u64(action, definition.actionGas.into());
-        let action = MAX_FIRINGS.set_u64(action, definition.maxFirings.into());
-        let action = MAX_FEE.set(action, U256::from(definition.maxFeePerGas));
-        let words = [
-            word(definition.thing),
-            word(definition.otherThing),
-            word(definition.model),
-            word(definition.property),
-            definition.threshold.into_raw(),
-            definition.hysteresis,
-            times,
-            action,
-        ];
-        for (index, value) in (1u64..).zip(words) {
-            frame.store(THINGS_ADDRESS, offset(slot, index), value)?;
+        let generation = |index: usize| watches.get(index).map_or(0, |watch| watch.thing.generation);
+        let definition: Definition = (config, generation(0), generation(1));
+        let hash = frame.keep_content(definition.abi_encode_params())?;
+        frame.store(THINGS_ADDRESS, offset(slot, DEFINITION), word(hash))?;
+        let empty = Self::decode(id, slot, definition, [U256::ZERO; 3]);
+        let owner = frame.call().caller;
+        Ok(Self { owner, watches, status: TriggerStatus::Active, deposit_calls: DEPOSIT_CALLS, ..empty })
+    }
+
+    pub(in crate::things) fn find(frame: &mut Frame<'_>, id: U256) -> Result<Option<Self>> {
+        let slot = frame.mapping_of(TRIGGERS, id)?;
+        let hash = B256::from(frame.load(THINGS_ADDRESS, offset(slot, DEFINITION))?);
+        if hash.is_zero() {
+            return Ok(None);
         }
-        let generations = OTHER_GENERATION.set_u64(GENERATION.set_u64(U256::ZERO, generation), other);
-        frame.store(THINGS_ADDRESS, offset(slot, 9), generations)?;
-        Ok(Self { id, slot, head, instance: None })
-    }
-
-    /// Returns the slot of a field. The fields from offset 10 onward are stored per instance.
-    fn slot_of(&self, index: u64) -> U256 {
-        offset(self.instance.filter(|_| index >= 10).map_or(self.slot, |instance| instance.slot), index)
-    }
-
-    fn field(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
-        frame.load(THINGS_ADDRESS, self.slot_of(index))
-    }
-
-    fn set_field(&self, frame: &mut Frame<'_>, index: u64, value: U256) -> Result<()> {
-        frame.store(THINGS_ADDRESS, self.slot_of(index), value)
-    }
-
-    /// Returns the time of the value that last fired or re-armed a threshold trigger, in Unix milliseconds.
-    pub(super) fn crossed_ms(&self, frame: &mut Frame<'_>) -> Result<u64> {
-        Ok(FIRED_TIME.get_u64(self.field(frame, 11)?))
-    }
-
-    pub(super) fn set_crossed_ms(&self, frame: &mut Frame<'_>, time_ms: u64) -> Result<()> {
-        self.set_field(frame, 11, FIRED_TIME.set_u64(U256::ZERO, time_ms))
-    }
-
-    pub(in crate::things) fn owner(&self) -> Address {
-        OWNER.get_address(self.head)
-    }
-
-    pub(super) fn kind(&self) -> IThings::TriggerKind {
-        IThings::TriggerKind::try_from(KIND.get(self.head).byte(0)).unwrap_or(IThings::TriggerKind::__Invalid)
-    }
-
-    /// Returns the minimum trust level of the observations that the trigger evaluates.
-    pub(super) fn minimum(&self) -> TrustLevel {
-        TrustLevel::try_from(MIN_TRUST_LEVEL.get(self.head).byte(0)).unwrap_or(TrustLevel::None)
-    }
-
-    pub(super) fn comparison(&self) -> IThings::Comparison {
-        IThings::Comparison::try_from(COMPARISON.get(self.head).byte(0)).unwrap_or(IThings::Comparison::__Invalid)
-    }
-
-    pub(super) fn exponent(&self) -> i8 {
-        i8::from_be_bytes([EXPONENT.get(self.head).byte(0)])
-    }
-
-    /// Returns the effective state. A fleet trigger is suspended or ended as a whole, but actions that were queued
-    /// before a suspension still run if they can be paid for.
-    pub(in crate::things) fn state(&self) -> TriggerState {
-        match (TriggerState::from_head(self.head), self.instance.map(|instance| TriggerState::from_head(instance.head)))
-        {
-            (TriggerState::Suspended, Some(TriggerState::Queued)) => TriggerState::Queued,
-            (TriggerState::Armed, Some(of_instance)) => of_instance,
-            (whole, _) => whole,
+        let blob = frame.content(hash)?;
+        frame.charge_words(blob.len(), prices::ABI_WORD_GAS)?;
+        let definition = Definition::abi_decode_params(&blob).map_err(PrecompileError::internal)?;
+        let mut words = [U256::ZERO; 3];
+        for (index, word) in WORDS.into_iter().zip(&mut words) {
+            *word = frame.load(THINGS_ADDRESS, offset(slot, index))?;
         }
+        Ok(Some(Self::decode(id, slot, definition, words)))
     }
 
-    pub(in crate::things) fn set_state(&mut self, frame: &mut Frame<'_>, state: TriggerState) -> Result<()> {
-        if let Some(instance) = &mut self.instance {
-            let is_of_whole = matches!(state, TriggerState::Suspended | TriggerState::Done);
-            instance.head = STATE.set_u64(instance.head, if is_of_whole { TriggerState::Armed } else { state } as u64);
-            frame.store(THINGS_ADDRESS, instance.slot, instance.head)?;
-            if !is_of_whole {
-                return Ok(());
+    /// Loads a trigger, or reverts.
+    pub(super) fn load(frame: &mut Frame<'_>, id: U256) -> Result<Self> {
+        Self::find(frame, id)?.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
+    }
+
+    /// Stores the changes. It also schedules a call if one is ready, and releases the deposit after the last call.
+    pub(in crate::things) fn save(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        if let Some(call) = self.schedule() {
+            queue::push(frame, self.owner, call)?;
+        }
+        if self.outbox.calls() == 0 && self.status == TriggerStatus::Ended {
+            self.release_deposit(frame, self.deposit_calls)?;
+        }
+        let words = self.encode();
+        for ((index, word), stored) in WORDS.into_iter().zip(words).zip(self.stored) {
+            if word != stored {
+                frame.store(THINGS_ADDRESS, offset(self.slot, index), word)?;
             }
         }
-        self.head = STATE.set_u64(self.head, state as u64);
-        frame.store(THINGS_ADDRESS, self.slot, self.head)
+        self.stored = words;
+        Ok(())
     }
 
-    pub(super) fn thing(&self, frame: &mut Frame<'_>) -> Result<B256> {
-        Ok(self.field(frame, 1)?.into())
+    /// Returns the call that the caller must put into the queue, if one is ready and not scheduled yet.
+    pub(super) fn schedule(&mut self) -> Option<ScheduledCall> {
+        let is_needed = self.outbox.calls() > self.planned && !self.is_scheduled;
+        self.is_scheduled |= is_needed;
+        is_needed.then_some(ScheduledCall::Trigger(self.id))
     }
 
-    pub(super) fn other_thing(&self, frame: &mut Frame<'_>) -> Result<B256> {
-        Ok(self.field(frame, 2)?.into())
-    }
-
-    /// Returns the watched generations of the thing and of the other thing.
-    pub(super) fn generations(&self, frame: &mut Frame<'_>) -> Result<(u64, u64)> {
-        let word = self.field(frame, 9)?;
-        Ok((GENERATION.get_u64(word), OTHER_GENERATION.get_u64(word)))
-    }
-
-    pub(super) fn model_and_property(&self, frame: &mut Frame<'_>) -> Result<(B256, B256)> {
-        Ok((self.field(frame, 3)?.into(), self.field(frame, 4)?.into()))
-    }
-
-    pub(super) fn threshold(&self, frame: &mut Frame<'_>) -> Result<I256> {
-        Ok(I256::from_raw(self.field(frame, 5)?))
-    }
-
-    pub(super) fn hysteresis(&self, frame: &mut Frame<'_>) -> Result<U256> {
-        self.field(frame, 6)
-    }
-
-    /// Returns the radius in meters, the maximum age in seconds and the interval in seconds.
-    pub(super) fn bounds(&self, frame: &mut Frame<'_>) -> Result<(u64, u64, u64)> {
-        let times = self.field(frame, 7)?;
-        Ok((RADIUS.get_u64(times), MAX_AGE.get_u64(times), INTERVAL.get_u64(times)))
-    }
-
-    pub(super) fn last_firing(&self, frame: &mut Frame<'_>) -> Result<u64> {
-        Ok(LAST_FIRING.get_u64(match self.instance {
-            Some(instance) => instance.head,
-            None => self.field(frame, 9)?,
-        }))
-    }
-
-    pub(super) fn scheduled(&self, frame: &mut Frame<'_>) -> Result<u64> {
-        Ok(SCHEDULED.get_u64(self.field(frame, 9)?))
-    }
-
-    pub(super) fn set_scheduled(&self, frame: &mut Frame<'_>, time: u64) -> Result<()> {
-        let word = self.field(frame, 9)?;
-        self.set_field(frame, 9, SCHEDULED.set_u64(word, time))
-    }
-
-    /// Returns the maximum gas price of the action in wei.
-    pub(in crate::things) fn max_fee(&self, frame: &mut Frame<'_>) -> Result<U256> {
-        Ok(MAX_FEE.get(self.field(frame, 8)?))
-    }
-
-    pub(in crate::things) fn action_gas(&self, frame: &mut Frame<'_>) -> Result<u32> {
-        Ok(ACTION_GAS.get(self.field(frame, 8)?).saturating_to())
-    }
-
-    pub(super) fn action(&self, frame: &mut Frame<'_>) -> Result<FixedBytes<4>> {
-        let selector: u32 = ACTION.get(self.field(frame, 8)?).saturating_to();
-        Ok(selector.to_be_bytes().into())
-    }
-
-    pub(in crate::things) fn firings(&self, frame: &mut Frame<'_>) -> Result<u32> {
-        Ok(FIRINGS.get(self.field(frame, 8)?).saturating_to())
-    }
-
-    pub(super) fn count_firing(&mut self, frame: &mut Frame<'_>, now: u64) -> Result<()> {
-        let word = self.field(frame, 8)?;
-        let firings = FIRINGS.get_u64(word).saturating_add(1);
-        self.set_field(frame, 8, FIRINGS.set_u64(word, firings))?;
-        if let Some(instance) = &mut self.instance {
-            instance.head = LAST_FIRING.set_u64(instance.head, now);
-            return frame.store(THINGS_ADDRESS, instance.slot, instance.head);
+    /// Moves the deposit for a number of calls to the owner's free balance.
+    pub(super) fn release_deposit(&mut self, frame: &mut Frame<'_>, calls: u64) -> Result<()> {
+        let calls = calls.min(self.deposit_calls);
+        if calls == 0 {
+            return Ok(());
         }
-        let word = self.field(frame, 9)?;
-        self.set_field(frame, 9, LAST_FIRING.set_u64(word, now))
+        self.deposit_calls = self.deposit_calls.saturating_sub(calls);
+        balances::release(frame, self.owner, definition::deposit(&self.config, calls), U256::ZERO)
     }
 
-    /// Returns whether the trigger has reached its last firing.
-    pub(super) fn is_over(&self, frame: &mut Frame<'_>) -> Result<bool> {
-        let word = self.field(frame, 8)?;
-        let max_firings = MAX_FIRINGS.get_u64(word);
-        let once = self.kind() == IThings::TriggerKind::AtTime;
-        Ok(once || (max_firings != 0 && FIRINGS.get_u64(word) >= max_firings))
+    pub(super) fn entry_slot(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
+        frame.mapping_of(offset(self.slot, ENTRIES), U256::from(index))
     }
 
-    /// Returns whether the trigger is re-armed immediately, without hysteresis.
-    pub(super) fn rearms_at_once(&self) -> bool {
-        !matches!(self.kind(), IThings::TriggerKind::Threshold | IThings::TriggerKind::Colocated)
+    pub(super) fn subject_key(frame: &mut Frame<'_>, thing: B256, subject: B256) -> Result<U256> {
+        Ok(SUBJECT_KEY.get(word(frame.keccak(&[thing, subject].concat())?)))
     }
 
-    /// Returns the next time at which a timed trigger is due. Only the first firing can lie in the past.
-    pub(super) fn next_time(&self, frame: &mut Frame<'_>, now: u64) -> Result<Option<u64>> {
-        let times = self.field(frame, 7)?;
-        let (first, interval) = (FIRST_TIME.get_u64(times), INTERVAL.get_u64(times));
-        let has_fired = self.firings(frame)? > 0;
-        Ok(match self.kind() {
-            IThings::TriggerKind::AtTime => Some(first),
-            IThings::TriggerKind::Every if !has_fired || first > now => Some(first.max(now)),
-            IThings::TriggerKind::Every => {
-                let passed = now.saturating_sub(first).checked_div(interval).unwrap_or_default();
-                Some(first.saturating_add(passed.saturating_add(1).saturating_mul(interval)))
-            }
-            _ => None,
-        })
+    /// Returns the first slot of the state for a [`Self::subject_key`].
+    pub(super) fn subject_slot(&self, frame: &mut Frame<'_>, key: U256) -> Result<U256> {
+        frame.mapping_of(offset(self.slot, SUBJECT_STATES), key)
     }
 
-    pub(super) fn set_cause(&self, frame: &mut Frame<'_>, cause: &Cause) -> Result<()> {
-        let times = FIRED_EXPONENT.set_u64(U256::ZERO, u64::from(cause.exponent.to_be_bytes()[0]));
-        let times = FIRED_TIME.set_u64(times, cause.time_ms);
-        let times = OTHER_MET.set_u64(MET.set_u64(times, cause.met_ms.0), cause.met_ms.1);
-        self.set_field(frame, 10, cause.number.into_raw())?;
-        self.set_field(frame, 11, times)?;
-        self.set_field(frame, 12, word(cause.things.0))?;
-        self.set_field(frame, 13, word(cause.things.1))
+    /// Returns the slot of the state that belongs to no subject.
+    pub(super) fn shared_slot(&self) -> U256 {
+        offset(self.slot, SHARED_STATE)
     }
 
-    /// Returns the report times of the encounter that last fired the trigger, in Unix milliseconds, or zeros.
-    pub(super) fn met_ms(&self, frame: &mut Frame<'_>) -> Result<(u64, u64)> {
-        let word = self.field(frame, 11)?;
-        Ok((MET.get_u64(word), OTHER_MET.get_u64(word)))
+    fn decode(id: U256, slot: U256, (config, first, second): Definition, stored: [U256; 3]) -> Self {
+        let [head, outbox, marks] = stored;
+        let things = definition::things(&config).into_iter().zip([first, second]);
+        let watches =
+            things.zip(PLACES.into_iter().zip(REVISIONS)).map(|((name, generation), (place, revision))| Watch {
+                thing: Watched { name, generation },
+                place: place.get(head).saturating_to(),
+                revision: revision.get_u64(marks),
+            });
+        Self {
+            id,
+            owner: OWNER.get_address(head),
+            watches: watches.collect(),
+            config,
+            status: TriggerStatus::try_from(STATUS.get(head).byte(0)).unwrap_or(TriggerStatus::None),
+            reason: SuspensionReason::try_from(REASON.get(head).byte(0)).unwrap_or(SuspensionReason::None),
+            is_log_pending: IS_LOG_PENDING.is_set(head),
+            deposit_calls: DEPOSIT.get_u64(head),
+            outbox: Outbox {
+                head: HEAD.get_u64(outbox),
+                tail: TAIL.get_u64(outbox),
+                firings: FIRINGS.get_u64(outbox),
+                delivered: DELIVERED.get_u64(outbox),
+                dropped: DROPPED.get_u64(outbox),
+                carried: CARRIED.get_u64(outbox),
+                is_held: IS_HELD.is_set(head),
+                closing: match CLOSING.get_u64(head) {
+                    0 => Closing::None,
+                    1 => Closing::Suspended,
+                    2 => Closing::Ended,
+                    _ => Closing::LastCall,
+                },
+            },
+            is_scheduled: IS_SCHEDULED.is_set(head),
+            planned: PLANNED.get_u64(head),
+            awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
+            marks: Marks {
+                is_reconfigured: IS_RECONFIGURED.is_set(head),
+                skipped: SKIPPED.get_u64(marks),
+                skipped_seen: SKIPPED_SEEN.get_u64(marks),
+                messages_seen: MESSAGES_SEEN.get_u64(marks),
+                missed: MISSED.get_u64(marks),
+                resumed_at: RESUMED_AT.get_u64(marks),
+            },
+            slot,
+            stored,
+        }
     }
 
-    /// Returns the cause of the last firing.
-    pub(super) fn cause(&self, frame: &mut Frame<'_>) -> Result<Cause> {
-        let number = I256::from_raw(self.field(frame, 10)?);
-        let word = self.field(frame, 11)?;
-        Ok(Cause {
-            things: (self.field(frame, 12)?.into(), self.field(frame, 13)?.into()),
-            number,
-            exponent: i8::from_be_bytes([FIRED_EXPONENT.get(word).byte(0)]),
-            time_ms: FIRED_TIME.get_u64(word),
-            met_ms: (MET.get_u64(word), OTHER_MET.get_u64(word)),
-        })
-    }
-
-    /// Returns the arguments that the trigger was created with.
-    pub(super) fn to_abi(self, frame: &mut Frame<'_>) -> Result<IThings::Trigger> {
-        let (model, property) = self.model_and_property(frame)?;
-        let (radius, max_age, interval) = self.bounds(frame)?;
-        let (times, action) = (self.field(frame, 7)?, self.field(frame, 8)?);
-        Ok(IThings::Trigger {
-            kind: self.kind(),
-            thing: self.thing(frame)?,
-            otherThing: self.other_thing(frame)?,
-            model,
-            property,
-            comparison: self.comparison(),
-            threshold: self.threshold(frame)?,
-            exponent: self.exponent(),
-            hysteresis: self.hysteresis(frame)?,
-            radiusMeters: u32::try_from(radius).unwrap_or_default(),
-            maxAge: max_age,
-            firstTime: FIRST_TIME.get_u64(times),
-            interval,
-            maxFirings: MAX_FIRINGS.get(action).saturating_to(),
-            action: self.action(frame)?,
-            actionGas: self.action_gas(frame)?,
-            maxFeePerGas: MAX_FEE.get(action).saturating_to(),
-        })
+    fn encode(&self) -> [U256; 3] {
+        let mut head = pack([
+            (STATUS, self.status as u64),
+            (REASON, self.reason as u64),
+            (IS_LOG_PENDING, self.is_log_pending.into()),
+            (CLOSING, self.outbox.closing as u64),
+            (IS_HELD, self.outbox.is_held.into()),
+            (IS_SCHEDULED, self.is_scheduled.into()),
+            (AWAITS_FIRST_READING, self.awaits_first_reading.into()),
+            (IS_RECONFIGURED, self.marks.is_reconfigured.into()),
+            (DEPOSIT, self.deposit_calls),
+            (PLANNED, self.planned),
+        ]);
+        let outbox = pack([
+            (HEAD, self.outbox.head),
+            (TAIL, self.outbox.tail),
+            (FIRINGS, self.outbox.firings),
+            (DELIVERED, self.outbox.delivered),
+            (DROPPED, self.outbox.dropped),
+            (CARRIED, self.outbox.carried),
+        ]);
+        let mut marks = pack([
+            (SKIPPED_SEEN, self.marks.skipped_seen),
+            (SKIPPED, self.marks.skipped),
+            (MESSAGES_SEEN, self.marks.messages_seen),
+            (MISSED, self.marks.missed),
+            (RESUMED_AT, self.marks.resumed_at),
+            (IS_IN_USE, 1),
+        ]);
+        for (watch, (place, revision)) in self.watches.iter().zip(PLACES.into_iter().zip(REVISIONS)) {
+            head = place.set_u64(head, watch.place.into());
+            marks = revision.set_u64(marks, watch.revision);
+        }
+        [OWNER.set_address(head, self.owner), outbox, marks]
     }
 }

@@ -34,7 +34,7 @@ fn row(status: u8, due: u16, code: u16) -> Bytes {
     [&[status][..], &due.to_be_bytes(), &code.to_be_bytes(), &[9; 32]].concat().into()
 }
 
-fn set_field(database: B256, n: u64, (offset, length): (u64, u64), value: u64) -> abi::setFieldCall {
+fn set_field(database: B256, n: u64, offset: u64, length: u64, value: u64) -> abi::setFieldCall {
     let (offset, length, value) = (U256::from(offset), U256::from(length), U256::from(value));
     abi::setFieldCall { database, table: TABLE, key: key(n), offset, length, value }
 }
@@ -72,7 +72,8 @@ fn reads_and_writes_fields_at_any_offset() {
                     length: U256::from(bytes),
                 };
                 let found = send(&mut harness, BOB, &read);
-                let written = send(&mut harness, ALICE, &set_field(database, 1, field, 0x0102_0304_0506_0708));
+                let written =
+                    send(&mut harness, ALICE, &set_field(database, 1, field.0, field.1, 0x0102_0304_0506_0708));
                 let invalid = abi::InvalidField { offset: U256::from(offset), length: U256::from(bytes) };
                 let Some(stored) = value.get_mut(offset..offset + bytes) else {
                     assert!(found.unwrap_err().is(&invalid) && written.map(|_| ()).unwrap_err().is(&invalid));
@@ -84,8 +85,7 @@ fn reads_and_writes_fields_at_any_offset() {
                 assert_eq!(get(&mut harness, database, 1).unwrap(), value, "{length}: {offset}, {bytes}");
             }
             for bytes in [0, 33] {
-                let failure =
-                    send(&mut harness, ALICE, &set_field(database, 1, (0, bytes), 0)).map(|_| ()).unwrap_err();
+                let failure = send(&mut harness, ALICE, &set_field(database, 1, 0, bytes, 0)).map(|_| ()).unwrap_err();
                 assert!(failure.is(&abi::InvalidField { offset: U256::ZERO, length: U256::from(bytes) }));
             }
         }
@@ -125,7 +125,7 @@ fn finds_rows_by_index() {
     let taken = abi::NotUnique { index: 2 };
     let again = abi::addCall { database, table: TABLE, value: row(1, 1, 2) };
     assert!(send(&mut harness, ALICE, &again).map(|_| ()).unwrap_err().is(&taken));
-    assert!(send(&mut harness, ALICE, &set_field(database, 1, (3, 2), 2)).map(|_| ()).unwrap_err().is(&taken));
+    assert!(send(&mut harness, ALICE, &set_field(database, 1, 3, 2, 2)).map(|_| ()).unwrap_err().is(&taken));
     let short = abi::addCall { database, table: TABLE, value: bytes(4) };
     let invalid = abi::InvalidField { offset: U256::from(3), length: U256::from(2) };
     assert!(send(&mut harness, ALICE, &short).map(|_| ()).unwrap_err().is(&invalid));
@@ -190,11 +190,11 @@ proptest! {
                 }
                 (3, Some(position)) => {
                     model[position].1.1 = new.1;
-                    (send(&mut harness, ALICE, &set_field(database, n, (1, 2), new.1.into())).map(|_| ()), true)
+                    (send(&mut harness, ALICE, &set_field(database, n, 1, 2, new.1.into())).map(|_| ()), true)
                 }
                 (4, Some(position)) => {
                     model[position].1.0 = new.0;
-                    (send(&mut harness, ALICE, &set_field(database, n, (0, 1), new.0.into())).map(|_| ()), true)
+                    (send(&mut harness, ALICE, &set_field(database, n, 0, 1, new.0.into())).map(|_| ()), true)
                 }
                 (5, Some(position)) => {
                     model.remove(position);

@@ -75,13 +75,14 @@ fn scan_all(harness: &mut Harness, database: B256, limit: u64) -> Vec<B256> {
 
 /// Returns all entries in a time range, reading `limit` entries per page.
 fn range_all(harness: &mut Harness, database: B256, range: (u64, u64), limit: u64) -> Vec<(u64, Bytes)> {
-    pages(harness, database, range, limit, false)
+    pages(harness, database, range.0, range.1, limit, false)
 }
 
 fn pages(
     harness: &mut Harness,
     database: B256,
-    (from, to): (u64, u64),
+    from: u64,
+    to: u64,
     limit: u64,
     newest_first: bool,
 ) -> Vec<(u64, Bytes)> {

@@ -153,7 +153,7 @@ proptest! {
         let (from, to) = range;
         let expected: Vec<_> = model.iter().filter(|(at, _)| (from..=to).contains(at)).cloned().collect();
         prop_assert_eq!(range_all(&mut harness, database, range, limit), expected.clone());
-        let newest_first = pages(&mut harness, database, range, limit, true);
+        let newest_first = pages(&mut harness, database, range.0, range.1, limit, true);
         prop_assert_eq!(newest_first, expected.into_iter().rev().collect::<Vec<_>>());
         prop_assert_eq!(range_all(&mut harness, database, (0, u64::MAX), limit), model);
         let trim = abi::trimCall { database, series: TABLE, beforeMs: u64::MAX, limit: U256::MAX };

@@ -128,7 +128,7 @@ fn repeated_handovers_keep_data_and_reject_invalid_successors() {
     call(&mut harness, BOB, last, record(sensor, 9_000, 77)).unwrap();
     let latest = harness.send(BOB, first, U256::ZERO, &contract::latestCall { sensor }).unwrap();
     assert_eq!((latest.timeMs, latest.value), (9_000, 77));
-    assert_eq!(pages(&mut harness, database, (0, u64::MAX), 50, false), [], "an unrelated series is empty");
+    assert_eq!(pages(&mut harness, database, 0, u64::MAX, 50, false), [], "an unrelated series is empty");
 }
 
 #[test]

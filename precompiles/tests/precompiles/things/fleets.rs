@@ -55,9 +55,8 @@ fn instance_inherits_description_gateways_and_grants() {
     check_description(&found.id, &found.description).unwrap();
     assert!(String::from_utf8_lossy(&found.description).contains("Meter a 1"));
 
-    let create_trigger = IThings::createTriggerCall {
-        trigger: IThings::Trigger { thing, property: B256::ZERO, ..trigger(TriggerKind::Published) },
-    };
+    let create_trigger =
+        IThings::createTriggerCall { trigger: IThings::Trigger { thing, ..trigger(TriggerKind::Published) } };
     assert!(revert_of(&mut harness, CONTRACT, &create_trigger).is(&IPrecompile::NotAuthorized { caller: CONTRACT }));
     let grant = IThings::grantCall { thing: fleet, consumer: CONTRACT, operations: 8, expiry: u64::MAX };
     send(&mut harness, OWNER, &grant).unwrap();

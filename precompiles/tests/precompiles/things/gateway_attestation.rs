@@ -28,7 +28,7 @@ fn without_key(id: &str) -> IThings::registerCall {
 }
 
 /// Registers a sensor without a key and assigns these gateways to it.
-fn sensor(harness: &mut Harness, gateways: &[Address], minimum: TrustLevel) -> B256 {
+pub(super) fn sensor(harness: &mut Harness, gateways: &[Address], minimum: TrustLevel) -> B256 {
     let thing = send(harness, OWNER, &without_key("urn:example:cellar")).unwrap();
     send(harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: gateways.to_vec() }).unwrap();
     send(harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum }).unwrap();
@@ -164,7 +164,7 @@ fn one_malicious_gateway_of_four_cannot_affect_quorum() {
     assert_eq!(attest(&mut harness, GATEWAYS[0], &genuine), (0, None));
     assert_eq!(attest(&mut harness, GATEWAYS[1], &genuine), (0, Some(TrustLevel::Quorum)));
     assert_eq!(attest(&mut harness, GATEWAYS[2], &genuine), (0, None), "the quorum was already reached");
-    assert_eq!(latest(&mut harness, thing, model), Some((200, NOW_MS, TrustLevel::Quorum as u8)));
+    assert_eq!(latest(&mut harness, thing, model), Some((200, genuine.observedAtMs, TrustLevel::Quorum as u8)));
 }
 
 #[test]
@@ -187,12 +187,11 @@ fn trigger_ignores_messages_below_its_trust_level() {
     send(&mut harness, OWNER, &grant).unwrap();
     send(&mut harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![RELAYER] }).unwrap();
     send(&mut harness, OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }).unwrap();
-    let on_message = IThings::Trigger { thing, property: B256::ZERO, ..trigger(TriggerKind::Published) };
+    let on_message = IThings::Trigger { thing, ..trigger(TriggerKind::Published) };
     let any = send(&mut harness, CONTRACT, &IThings::createTriggerCall { trigger: on_message.clone() }).unwrap();
-    let call = IThings::createTriggerWithTrustLevelCall { trigger: on_message, minimum: TrustLevel::Device };
+    let call =
+        IThings::createTriggerCall { trigger: IThings::Trigger { minTrustLevel: TrustLevel::Device, ..on_message } };
     let strict = send(&mut harness, CONTRACT, &call).unwrap();
-    let minimum = send(&mut harness, OTHER, &IThings::triggerTrustLevelOfCall { triggerId: strict }).unwrap();
-    assert_eq!(minimum, TrustLevel::Device);
     attest(&mut harness, RELAYER, &message(thing, B256::ZERO, "open"));
     assert_eq!(run_scheduled(&mut harness), [any.to::<u64>()]);
     let signed = device.message(1, 1, NOW_MS, b"open");
@@ -219,8 +218,8 @@ fn attested_reading_fires_threshold_trigger() {
     assert_eq!(run_scheduled(&mut harness), Vec::<u64>::new());
     attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 31}"#));
     assert_eq!(run_scheduled(&mut harness), [1]);
-    // Each excursion above the threshold fires once, even if its values arrive out of order.
-    for (degrees, after_ms, alarms) in [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 0), (20, 5, 0), (34, 4, 1)] {
+    // A late value neither arms the live state nor is hidden by it.
+    for (degrees, after_ms, alarms) in [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 1), (20, 5, 0), (34, 6, 1)] {
         let mut unsigned = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
         unsigned.observedAtMs = unsigned.observedAtMs.strict_add_signed(after_ms);
         attest(&mut harness, RELAYER, &unsigned);

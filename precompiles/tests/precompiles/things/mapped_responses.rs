@@ -19,7 +19,7 @@ const NOW_MS: u64 = START * 1_000;
 const PROPERTY: &str = "urn:temperature";
 /// A mapping of degrees Fahrenheit with an optional timestamp.
 const PROGRAM: &str = r#"{"observations": [{"property": "urn:temperature", "value": "$.t", "unit": "[degF]",
-    "time": {"path": "$.ms", "format": "unix-ms"}}]}"#;
+    "time": {"path": "$.ms", "format": "unix-ms", "optional": true}}]}"#;
 
 /// Defines a model of one temperature in tenths of a degree Celsius, and a mapping for it. Returns both IDs.
 pub(super) fn define(harness: &mut Harness, program: &str) -> (B256, B256) {
@@ -59,7 +59,13 @@ fn observation(thing: B256, tenths: i64, time_ms: u64) -> ISemantics::Observatio
         data: Bytes::new(),
         unit: "Cel".into(),
         timeMs: time_ms,
+        timeSource: ISemantics::TimeSource::Message,
     }
+}
+
+/// Returns an observation of 27 °C with the given time and time source.
+fn timed(thing: B256, time_ms: u64, source: ISemantics::TimeSource) -> ISemantics::Observation {
+    ISemantics::Observation { timeSource: source, ..observation(thing, 270, time_ms) }
 }
 
 fn encoded(observations: &[ISemantics::Observation]) -> Bytes {
@@ -81,7 +87,6 @@ fn watch_above(harness: &mut Harness, thing: B256, model: B256, degrees: i64) {
         property: keccak256(PROPERTY),
         threshold: I256::try_from(degrees).unwrap(),
         action: FixedBytes([9; 4]),
-        maxFeePerGas: 0,
         ..trigger(IThings::TriggerKind::Threshold)
     };
     send(harness, CONTRACT, &IThings::createTriggerCall { trigger }).unwrap();
@@ -133,20 +138,26 @@ fn relative_times_are_resolved_against_observation_time() {
         let id = submit(&mut harness, params.clone()).unwrap();
         let payload = format!(r#"{{"t": 80.6, "ago": {ago}}}"#);
         let decoded = decode_as_gateway(&mut harness, mapping, thing, payload.as_bytes());
-        assert_eq!(settle(&mut harness, id, &[0], &decoded), encoded(&[observation(thing, 270, expected)]), "{ago}");
+        let source = if ago == 0 { ISemantics::TimeSource::Message } else { ISemantics::TimeSource::Payload };
+        assert_eq!(settle(&mut harness, id, &[0], &decoded), encoded(&[timed(thing, expected, source)]), "{ago}");
         assert_eq!(latest(&mut harness, thing, model), Some((I256::try_from(270).unwrap(), expected)));
     }
 }
 
 #[test]
-fn absolute_time_in_1980_is_preserved() {
+fn chain_applies_the_tolerance_to_times_that_gateways_decoded() {
     let (mut harness, device) = prepared(1);
-    let (_, mapping) = define(&mut harness, PROGRAM);
-    let id =
-        submit(&mut harness, IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) }).unwrap();
-    let decoded = decode_as_gateway(&mut harness, mapping, device.thing(), br#"{"t": 80.6, "ms": 315964800000}"#);
-    let expected = encoded(&[observation(device.thing(), 270, 315_964_800_000)]);
-    assert_eq!(settle(&mut harness, id, &[0], &decoded), expected);
+    let program = PROGRAM.replace(r#""optional": true"#, r#""tolerance": {"past": 60}"#);
+    let (thing, (_, mapping)) = (device.thing(), define(&mut harness, &program));
+    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
+    let kept = timed(thing, NOW_MS - 60_000, ISemantics::TimeSource::Payload);
+    let replaced = timed(thing, NOW_MS, ISemantics::TimeSource::Fallback);
+    for (ms, expected) in [(NOW_MS - 60_000, &kept), (NOW_MS - 60_001, &replaced), (4_000, &replaced)] {
+        let id = submit(&mut harness, params.clone()).unwrap();
+        let decoded =
+            decode_as_gateway(&mut harness, mapping, thing, format!(r#"{{"t": 80.6, "ms": {ms}}}"#).as_bytes());
+        assert_eq!(settle(&mut harness, id, &[0], &decoded), encoded(std::slice::from_ref(expected)), "{ms}");
+    }
 }
 
 #[test]
@@ -162,7 +173,7 @@ fn rejects_non_canonical_result_despite_quorum() {
         encoded(&[ISemantics::Observation { unit: "K".into(), ..good.clone() }]),
         encoded(&[ISemantics::Observation { property: keccak256("urn:other"), ..good.clone() }]),
         encoded(&[observation(thing, 2_001, NOW_MS)]),
-        encoded(&[observation(thing, 270, NOW_MS + 30_001)]),
+        encoded(&[timed(thing, NOW_MS + 30_001, ISemantics::TimeSource::Payload)]),
         [&encoded(std::slice::from_ref(&good))[..], &[1]].concat().into(),
     ];
     for (index, result) in wrong.iter().enumerate() {
@@ -259,6 +270,19 @@ fn result_does_not_update_later_generation() {
     device.register(&mut harness);
     settle(&mut harness, id, &[0], &encoded(&[observation(thing, 1, 0)]));
     assert_eq!(latest(&mut harness, thing, model), None);
+}
+
+#[test]
+fn result_from_former_gateways_reaches_only_the_requester() {
+    let (mut harness, device) = prepared(1);
+    let (thing, (model, mapping)) = (device.thing(), define(&mut harness, PROGRAM));
+    let params = IThings::Request { mappingId: mapping, ..read(&device, Aggregation::Gateway) };
+    let id = submit(&mut harness, params).unwrap();
+    send(&mut harness, OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![gateway(1).address()] }).unwrap();
+    watch_above(&mut harness, thing, model, 30);
+    settle(&mut harness, id, &[0], &encoded(&[observation(thing, 350, 0)]));
+    assert_eq!(latest(&mut harness, thing, model), None);
+    assert_eq!(run_scheduled(&mut harness, true).len(), 1, "the callback, but no action");
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Tests of the Things precompile.
+mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;
-mod fleet_triggers;
+mod event_time;
 mod fleets;
 mod gateway_attestation;
 mod mapped_responses;
@@ -12,9 +13,8 @@ mod registry;
 mod request_state_machine;
 mod requests;
 mod triggers;
-mod watch_permission;
 
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, Signature, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
@@ -34,31 +34,9 @@ pub(super) const CONTRACT: Address = Address::repeat_byte(0xc1);
 /// A second forwarding contract.
 pub(super) const OTHER_CONTRACT: Address = Address::repeat_byte(0xc2);
 
-/// The model and property that [`trigger`] uses.
-pub(super) const MODEL: B256 = B256::repeat_byte(0x11);
-pub(super) const PROPERTY: B256 = B256::repeat_byte(0x22);
-
-/// Returns a trigger of this kind with default settings.
+/// Returns a trigger of this kind that needs no deposit, with `Greater` as its comparison.
 pub(super) fn trigger(kind: TriggerKind) -> IThings::Trigger {
-    IThings::Trigger {
-        kind,
-        thing: B256::ZERO,
-        otherThing: B256::ZERO,
-        model: MODEL,
-        property: PROPERTY,
-        comparison: Comparison::Greater,
-        threshold: I256::ZERO,
-        exponent: 0,
-        hysteresis: U256::ZERO,
-        radiusMeters: 0,
-        maxAge: 0,
-        firstTime: 0,
-        interval: 0,
-        maxFirings: 0,
-        action: FixedBytes([1, 2, 3, 4]),
-        actionGas: 100_000,
-        maxFeePerGas: 1_000_000_000,
-    }
+    IThings::Trigger { comparison: Comparison::Greater, ..IThings::Trigger::new(kind, [1, 2, 3, 4], 100_000, 0) }
 }
 
 /// A device with its signing key.

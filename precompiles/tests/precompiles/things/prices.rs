@@ -4,7 +4,7 @@ use alloy_primitives::{Address, U256};
 use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
 use pervade_contracts::IThings::{self, TriggerKind};
 use pervade_evm_ext::test_utils::{Harness, START, forwarder};
-use pervade_precompiles::things::{ScheduledCall, finish_call, plan, promote, start_call};
+use pervade_precompiles::things::{ScheduledCall, finish_call, next_due_time, plan, promote, start_call};
 
 const BASE_FEE: u64 = 1_000;
 /// The number of contracts whose actions use all their gas, with a fee cap of twice the base fee.
@@ -21,8 +21,8 @@ fn block(harness: &mut Harness) -> Vec<u64> {
         let mut ran = Vec::new();
         for (item, _) in plan(frame, SYSTEM_GAS)? {
             let ScheduledCall::Trigger(id) = item else { continue };
-            if start_call(frame, item)?.is_some() {
-                finish_call(frame, item, false, ACTION_GAS.into())?;
+            if let Some(callback) = start_call(frame, item)? {
+                finish_call(frame, &callback, false, ACTION_GAS.into())?;
                 ran.push(id.to::<u64>());
             }
         }
@@ -39,7 +39,7 @@ fn gas_burners_do_not_delay_higher_bidder() {
     for (number, (contract, _)) in contracts.iter().enumerate() {
         let is_honest = number == contracts.len() - 1;
         let every_second = IThings::Trigger {
-            firstTime: START + 1,
+            startTime: START + 1,
             interval: 1,
             actionGas: ACTION_GAS,
             maxFeePerGas: u128::from(BASE_FEE) * if is_honest { 100 } else { 2 },
@@ -57,10 +57,10 @@ fn gas_burners_do_not_delay_higher_bidder() {
 }
 
 /// Creates a trigger that fires every second for each contract. `max_fee` is in wei per gas, and `funds` is each
-/// contract's deposit in wei.
+/// contract's balance in wei.
 fn create_triggers(harness: &mut Harness, contracts: &[Address], max_fee: u64, funds: u64) -> Vec<u64> {
     let every_second = IThings::Trigger {
-        firstTime: START + 1,
+        startTime: START + 1,
         interval: 1,
         actionGas: ACTION_GAS,
         maxFeePerGas: max_fee.into(),
@@ -68,9 +68,7 @@ fn create_triggers(harness: &mut Harness, contracts: &[Address], max_fee: u64, f
     };
     let mut ids = Vec::new();
     for contract in contracts {
-        if funds > 0 {
-            harness.send(OWNER, THINGS_ADDRESS, U256::from(funds), &IThings::fundCall { account: *contract }).unwrap();
-        }
+        harness.send(OWNER, THINGS_ADDRESS, U256::from(funds), &IThings::fundCall { account: *contract }).unwrap();
         let call = IThings::createTriggerCall { trigger: every_second.clone() };
         ids.push(harness.send(OWNER, *contract, U256::ZERO, &call).unwrap().to::<u64>());
     }
@@ -86,13 +84,34 @@ fn with_contracts(count: u64) -> (Harness, Vec<Address>) {
 }
 
 #[test]
-fn unfunded_payers_do_not_raise_the_price() {
-    let (mut harness, contracts) = with_contracts(41);
-    create_triggers(&mut harness, &contracts[..40], u64::MAX, 0);
-    // The honest payer offers exactly the base fee.
-    let [honest] = create_triggers(&mut harness, &contracts[40..], BASE_FEE, 1 << 50)[..] else { panic!() };
-    let runs: Vec<bool> = (0..10).map(|_| block(&mut harness).contains(&honest)).collect();
-    assert_eq!(runs, [true; 10]);
+fn eight_thousand_unfunded_triggers_cannot_be_created_or_delay_a_funded_one() {
+    let (mut harness, contracts) = with_contracts(81);
+    let [honest] = create_triggers(&mut harness, &contracts[80..], BASE_FEE, 1 << 50)[..] else { panic!() };
+    harness.evm.ctx.block.basefee = BASE_FEE;
+    for (attempt, contract) in contracts[..80].iter().cycle().take(8_000).enumerate() {
+        let max_fee = [0, BASE_FEE - 1, BASE_FEE][attempt % 3];
+        let trigger = IThings::Trigger { interval: 1, maxFeePerGas: max_fee.into(), ..trigger(TriggerKind::Every) };
+        let failure = harness.send(OWNER, *contract, U256::ZERO, &IThings::createTriggerCall { trigger }).unwrap_err();
+        assert!(match max_fee {
+            BASE_FEE => failure.is(&IThings::Underfunded { needed: U256::from(2 * 624_000 * BASE_FEE) }),
+            _ => failure.is(&IThings::InvalidTrigger { fault: IThings::TriggerFault::FeeCapTooLow }),
+        });
+    }
+    assert!((0..10).all(|_| block(&mut harness) == [honest]));
+}
+
+#[test]
+fn trigger_with_only_its_deposit_gets_one_call_and_causes_no_further_work() {
+    // The second fee cap is below the base fee, which has risen since the triggers were created.
+    for max_fee in [100 * BASE_FEE, BASE_FEE / 2] {
+        let (mut harness, contracts) = with_contracts(40);
+        let deposit = 2 * (u64::from(ACTION_GAS) + 524_000) * max_fee;
+        let ids = create_triggers(&mut harness, &contracts, max_fee, deposit);
+        let mut called: Vec<_> = (0..60).flat_map(|_| block(&mut harness)).collect();
+        called.sort_unstable();
+        assert_eq!(called, ids);
+        assert_eq!(harness.as_protocol(THINGS_ADDRESS, next_due_time).unwrap(), None);
+    }
 }
 
 #[test]

@@ -146,7 +146,6 @@ fn mapped_message_updates_latest_value_and_fires_triggers() {
         model,
         property: keccak256("urn:temperature"),
         threshold: I256::try_from(30).unwrap(),
-        maxFeePerGas: 0,
         ..trigger(IThings::TriggerKind::Threshold)
     };
     send(&mut harness, CONTRACT, &IThings::createTriggerCall { trigger }).unwrap();

@@ -33,12 +33,8 @@ fn govern(harness: &mut Harness, action: IGovernance::Action, arguments: Vec<u8>
 }
 
 fn create_trigger() -> IThings::createTriggerCall {
-    let trigger = IThings::Trigger {
-        firstTime: START,
-        actionGas: CALLBACK_GAS_MAX,
-        maxFeePerGas: 0,
-        ..trigger(IThings::TriggerKind::AtTime)
-    };
+    let trigger =
+        IThings::Trigger { startTime: START, actionGas: CALLBACK_GAS_MAX, ..trigger(IThings::TriggerKind::AtTime) };
     IThings::createTriggerCall { trigger }
 }
 
@@ -53,7 +49,7 @@ fn run_scheduled(harness: &mut Harness, gas_used: u64) -> Vec<Address> {
         let done = harness.as_protocol_with_logs(THINGS_ADDRESS, |frame| {
             let Some(callback) = start_call(frame, item)? else { return Ok(()) };
             called.push(callback.to);
-            finish_call(frame, item, true, gas_used)
+            finish_call(frame, &callback, true, gas_used)
         });
         done.unwrap();
     }

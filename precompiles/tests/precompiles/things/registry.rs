@@ -105,6 +105,23 @@ fn descriptions_are_validated_and_size_limited() {
 }
 
 #[test]
+fn every_empty_schema_of_a_description_is_paid_for() {
+    const SCHEMAS: usize = 5_000;
+    let (mut harness, device) = (harness(), Device::new(7));
+    device.register(&mut harness);
+    let mut gas_with = |filler: &str| {
+        let schemas = format!(r#""oneOf": [{}{{}}], "type": "number""#, filler.repeat(SCHEMAS));
+        let description = device.description().replace(r#""type": "number""#, &schemas).into_bytes().into();
+        send(&mut harness, OWNER, &IThings::updateCall { thing: device.thing(), description }).unwrap();
+        harness.gas_used
+    };
+    // The first update also writes the new length, so it is not measured.
+    gas_with("\t\t\t");
+    // Both descriptions have the same length. A schema is charged for its brace and its comma.
+    assert_eq!(gas_with("{},") - gas_with("   "), SCHEMAS as u64 * 2 * 30);
+}
+
+#[test]
 fn only_owner_can_change_thing() {
     let (mut harness, device) = (harness(), Device::new(7));
     device.register(&mut harness);

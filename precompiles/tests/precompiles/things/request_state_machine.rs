@@ -227,7 +227,7 @@ fn run_block(harness: &mut Harness, seconds: u64, outcomes: u8) -> Vec<usize> {
             let request = id.to::<usize>() - 1;
             assert_eq!(callback.input[3], if callback.input[0] == 1 { 1 } else { 2 });
             called.push(request);
-            finish_call(frame, item, succeeds(outcomes, request), 50_000)
+            finish_call(frame, &callback, succeeds(outcomes, request), 50_000)
         });
         done.unwrap();
     }

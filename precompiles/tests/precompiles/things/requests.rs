@@ -96,8 +96,8 @@ pub(super) fn run_scheduled(harness: &mut Harness, succeeded: bool) -> Vec<Bytes
     for (item, _) in items.unwrap() {
         let done = harness.as_protocol_with_logs(THINGS_ADDRESS, |frame| {
             let Some(callback) = start_call(frame, item)? else { return Ok(()) };
-            called.push(callback.input);
-            finish_call(frame, item, succeeded, 50_000)
+            called.push(callback.input.clone());
+            finish_call(frame, &callback, succeeded, 50_000)
         });
         done.unwrap();
     }

@@ -50,6 +50,7 @@ pub struct HttpRpcClient {
 
 impl HttpRpcClient {
     /// Creates a client for the node at `url`, which has the form `http://host:port`. It connects on the first call.
+    /// To present an API key, use `http://host:port/KEY`, or `http://:KEY@host:port` to send it in a header.
     ///
     /// # Errors
     /// Returns [`ClientError::Transport`] if the URL is invalid.
@@ -63,9 +64,9 @@ impl HttpRpcClient {
         Self { timeout: Some(timeout), ..self }
     }
 
-    /// Returns the node's URL.
-    pub fn url(&self) -> &str {
-        &self.url
+    /// Returns the node's URL without an API key, for logs and errors.
+    pub fn url(&self) -> String {
+        redact_url(&self.url)
     }
 
     /// Calls a method with a JSON array of parameters and returns the result without parsing it.
@@ -111,9 +112,18 @@ impl RpcClient for HttpRpcClient {
     }
 }
 
+/// Returns a node's URL without the parts that can hold an API key: the user information, the path and the query.
+pub fn redact_url(url: &str) -> String {
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at.saturating_add("://".len())));
+    let authority = rest.split(['/', '?']).next().unwrap_or_default();
+    format!("{scheme}{}", authority.rsplit('@').next().unwrap_or_default())
+}
+
 fn build_client(url: &str) -> Result<HttpClient, ClientError> {
     let builder = HttpClient::builder().request_timeout(CLIENT_TIMEOUT).max_response_size(RESPONSE_BYTES_MAX);
-    builder.build(url).map_err(|error| ClientError::Transport { method: "connect", reason: format!("{url}: {error}") })
+    builder
+        .build(url)
+        .map_err(|error| ClientError::Transport { method: "connect", reason: format!("{}: {error}", redact_url(url)) })
 }
 
 #[cfg(test)]
@@ -123,6 +133,14 @@ mod tests {
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpListener,
     };
+
+    #[test]
+    fn redacts_api_keys() {
+        for url in ["http://node:8545", "http://node:8545/KEY", "http://:KEY@node:8545/", "http://node:8545?KEY"] {
+            assert_eq!(redact_url(url), "http://node:8545");
+        }
+        assert_eq!(redact_url("node:8545/KEY"), "node:8545");
+    }
 
     #[tokio::test]
     async fn retries_after_broken_and_stalled_connections() {

@@ -6,7 +6,7 @@ mod error;
 mod http;
 
 pub use error::ClientError;
-pub use http::{HttpRpcClient, RESPONSE_BYTES_MAX};
+pub use http::{HttpRpcClient, RESPONSE_BYTES_MAX, redact_url};
 
 use alloc::{boxed::Box, format, string::ToString, vec::Vec};
 use core::{future::Future, time::Duration};

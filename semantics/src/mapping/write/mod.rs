@@ -14,8 +14,8 @@ use crate::{
     calendar::write_rfc3339,
     cbor,
     error::Error,
-    json::{self, Value},
-    jsonpath::Step,
+    json::{self, DocumentValue},
+    jsonpath::PathStep,
     limits::PAYLOAD_BYTES_MAX,
     meter::{Meter, Work, prices},
     model::ValueKind,
@@ -30,7 +30,7 @@ mod packet;
 pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut dyn Meter) -> Result<Vec<u8>, Error> {
     let mut work = Work::new(meter);
     let mut writer = match mapping.format {
-        Format::Json | Format::Cbor | Format::AbiCall => PayloadBuilder::Tree(Value::Object(BTreeMap::new())),
+        Format::Json | Format::Cbor | Format::AbiCall => PayloadBuilder::Tree(DocumentValue::Object(BTreeMap::new())),
         Format::SenmlJson | Format::SenmlCbor => PayloadBuilder::Senml(Vec::new()),
         Format::Binary => PayloadBuilder::Packet(BTreeMap::new()),
         Format::Epcis
@@ -69,10 +69,10 @@ pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut
         PayloadBuilder::Tree(value) if mapping.format == Format::Cbor => cbor::write(&value),
         PayloadBuilder::Tree(value) => abi::encode_call(mapping.signature.as_ref().ok_or(Error::NoValue)?, &value)?,
         PayloadBuilder::Senml(records) if mapping.format == Format::SenmlJson => {
-            json::write(&Value::Array(records)).into_bytes()
+            json::write(&DocumentValue::Array(records)).into_bytes()
         }
         PayloadBuilder::Senml(records) => {
-            cbor::write(&Value::Array(records.into_iter().map(with_cbor_labels).collect()))
+            cbor::write(&DocumentValue::Array(records.into_iter().map(with_cbor_labels).collect()))
         }
         PayloadBuilder::Packet(values) => packet::write(mapping, &values, &mut work)?,
     };
@@ -85,8 +85,8 @@ pub(crate) fn write(mapping: &Mapping, observations: &[Observation], meter: &mut
 
 /// The payload under construction.
 enum PayloadBuilder {
-    Tree(Value),
-    Senml(Vec<Value>),
+    Tree(DocumentValue),
+    Senml(Vec<DocumentValue>),
     /// The values of binary fields, by name.
     Packet(BTreeMap<String, RawValue>),
 }
@@ -110,7 +110,7 @@ impl PayloadBuilder {
                 }
             }
         }
-        if let (Some(Time::FromPayload { parts, format }), Self::Tree(_) | Self::Packet(_)) =
+        if let (Some(Time::FromPayload { parts, format, .. }), Self::Tree(_) | Self::Packet(_)) =
             (rule.setting.time.as_deref(), &self)
         {
             let [operand] = parts.as_slice() else {
@@ -189,14 +189,14 @@ impl PayloadBuilder {
                 };
                 let time = Decimal::new(observation.time_ms, -3)?;
                 let mut members = BTreeMap::from([
-                    ("n".to_owned(), Value::Text(name)),
-                    ("t".to_owned(), Value::Number(time)),
+                    ("n".to_owned(), DocumentValue::Text(name)),
+                    ("t".to_owned(), DocumentValue::Number(time)),
                     (value.to_owned(), raw_value.to_value()?),
                 ]);
                 if let Some(unit) = unit.filter(|_| value == "v") {
-                    members.insert("u".to_owned(), Value::Text(unit));
+                    members.insert("u".to_owned(), DocumentValue::Text(unit));
                 }
-                records.push(Value::Object(members));
+                records.push(DocumentValue::Object(members));
                 Ok(())
             }
             _ => Err(Error::mapping(at, "the selector is not valid for this format")),
@@ -205,12 +205,13 @@ impl PayloadBuilder {
 }
 
 /// Sets `bver` if the pack uses secondary units, which receivers otherwise reject.
-fn set_senml_version(records: &mut [Value]) {
-    let is_secondary = |record: &Value| record.get("u").and_then(Value::as_text).is_some_and(senml::is_secondary);
+fn set_senml_version(records: &mut [DocumentValue]) {
+    let is_secondary =
+        |record: &DocumentValue| record.get("u").and_then(DocumentValue::as_text).is_some_and(senml::is_secondary);
     if records.iter().any(is_secondary)
-        && let Some(Value::Object(first)) = records.first_mut()
+        && let Some(DocumentValue::Object(first)) = records.first_mut()
     {
-        first.insert("bver".to_owned(), Value::Number(Decimal::from(senml::VERSION_WITH_MORE_UNITS)));
+        first.insert("bver".to_owned(), DocumentValue::Number(Decimal::from(senml::VERSION_WITH_MORE_UNITS)));
     }
 }
 
@@ -286,32 +287,32 @@ fn encode_time(format: &TimeFormat, time_ms: u64, at: &str) -> Result<RawValue, 
 }
 
 /// Inserts a value at a path, creating objects and arrays as needed.
-fn insert_at(target: &mut Value, steps: &[Step], value: Value) -> Result<(), &'static str> {
+fn insert_at(target: &mut DocumentValue, steps: &[PathStep], value: DocumentValue) -> Result<(), &'static str> {
     let Some((first, rest)) = steps.split_first() else {
         *target = value;
         return Ok(());
     };
     match first {
-        Step::Name(name) => {
-            if *target == Value::Null {
-                *target = Value::Object(BTreeMap::new());
+        PathStep::Name(name) => {
+            if *target == DocumentValue::Null {
+                *target = DocumentValue::Object(BTreeMap::new());
             }
-            let Value::Object(members) = target else {
+            let DocumentValue::Object(members) = target else {
                 return Err("two rules write conflicting types at the same path");
             };
-            insert_at(members.entry(name.clone()).or_insert(Value::Null), rest, value)
+            insert_at(members.entry(name.clone()).or_insert(DocumentValue::Null), rest, value)
         }
-        Step::Where { .. } => Err("cannot encode a path with a filter"),
-        Step::Index(index) => {
-            if *target == Value::Null {
-                *target = Value::Array(Vec::new());
+        PathStep::Where { .. } => Err("cannot encode a path with a filter"),
+        PathStep::Index(index) => {
+            if *target == DocumentValue::Null {
+                *target = DocumentValue::Array(Vec::new());
             }
-            let Value::Array(elements) = target else {
+            let DocumentValue::Array(elements) = target else {
                 return Err("two rules write conflicting types at the same path");
             };
             let position = usize::try_from(*index).map_err(|_| "cannot encode a negative array index")?;
             if position == elements.len() {
-                elements.push(Value::Null);
+                elements.push(DocumentValue::Null);
             }
             insert_at(elements.get_mut(position).ok_or("array elements must be encoded in order")?, rest, value)
         }
@@ -319,8 +320,8 @@ fn insert_at(target: &mut Value, steps: &[Step], value: Value) -> Result<(), &'s
 }
 
 /// Replaces a record's field names with their CBOR labels (RFC 8428, table 4).
-fn with_cbor_labels(record: Value) -> Value {
-    let Value::Object(members) = record else { return record };
+fn with_cbor_labels(record: DocumentValue) -> DocumentValue {
+    let DocumentValue::Object(members) = record else { return record };
     let label = |name: String| match name.as_str() {
         "bver" => "-1".to_owned(),
         "n" => "0".to_owned(),
@@ -332,5 +333,5 @@ fn with_cbor_labels(record: Value) -> Value {
         "vd" => "8".to_owned(),
         _ => name,
     };
-    Value::Object(members.into_iter().map(|(name, value)| (label(name), value)).collect())
+    DocumentValue::Object(members.into_iter().map(|(name, value)| (label(name), value)).collect())
 }

@@ -5,6 +5,7 @@ import {ISemantics} from "pervade/ISemantics.sol";
 import {IThings} from "pervade/IThings.sol";
 import {SemanticClient} from "pervade/SemanticClient.sol";
 import {AssetTracking} from "pervade/examples/AssetTracking.sol";
+import {MockMessage, MockReading} from "pervade/test/MockTriggerRules.sol";
 import {PervadeTest} from "pervade/test/PervadeTest.sol";
 
 /// @notice Tests contracts that use triggers and latest values, with mocks instead of things.
@@ -18,12 +19,24 @@ contract AssetTrackingTest is PervadeTest, SemanticClient {
     function test_ArrivalPaysOnce() external {
         AssetTracking escrow = new AssetTracking{value: 3 ether}("container", "retailer", SUPPLIER, type(uint64).max);
         escrow.arm{value: 1 ether}();
-        uint256 trigger = escrow.trigger();
-        require(things.triggerTrustLevelOf(trigger) == IThings.TrustLevel.Device, "payments must require the Device trust level");
         uint256 before = SUPPLIER.balance;
-        require(things.fire(trigger, 0, 0, 1000), "the action reverted");
-        require(things.fire(trigger, 0, 0, 2000), "the second action reverted");
-        require(SUPPLIER.balance - before == 3 ether, "the price must be paid exactly once");
+        _report("retailer", 0, IThings.TrustLevel.Device);
+        _report("container", 0, IThings.TrustLevel.Gateway);
+        _report("container", 5000, IThings.TrustLevel.Device);
+        require(SUPPLIER.balance == before, "paid for an unsigned or distant position");
+        _report("container", 4000, IThings.TrustLevel.Device);
+        _report("container", 9000, IThings.TrustLevel.Device);
+        _report("container", 0, IThings.TrustLevel.Device);
+        (,,, uint64 firings,) = things.triggerOf(escrow.trigger());
+        require(firings == 2 && SUPPLIER.balance - before == 3 ether, "two arrivals, one payment");
+    }
+
+    /// @param latitude In units of 1e-7 degrees, which are 1.1 cm each.
+    function _report(bytes32 thing, int256 latitude, IThings.TrustLevel trustLevel) private {
+        MockReading[] memory readings = new MockReading[](1);
+        readings[0] = MockReading(thing, "geo", ISemantics.ValueKind.Position, latitude << 128, 0, 0);
+        things.receiveMessage(MockMessage(thing, "mapping", "model", trustLevel, uint64(block.timestamp) * 1000, readings));
+        things.endBlock();
     }
 
     function test_LatestNumberIsRescaled() external {

@@ -1,6 +1,6 @@
 //! A chain with contracts that create any number of requests and triggers.
 use crate::components::chain::{BenchChain, Signer};
-use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, TxKind, U256, hex, keccak256};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, TxKind, U256, hex, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::{BaseFeeRule, PrecompileActivations, params::THINGS_ADDRESS};
 use pervade_contracts::{IThings, Register, digest};
@@ -171,25 +171,8 @@ impl ScheduleFixture {
 
     /// Creates `count` triggers for one contract, all due at `due_at`.
     pub(super) fn create_triggers(&mut self, contract: usize, count: usize, due_at: u64) -> eyre::Result<()> {
-        let trigger = IThings::Trigger {
-            kind: IThings::TriggerKind::AtTime,
-            thing: B256::ZERO,
-            otherThing: B256::ZERO,
-            model: B256::ZERO,
-            property: B256::ZERO,
-            comparison: IThings::Comparison::Less,
-            threshold: I256::ZERO,
-            exponent: 0,
-            hysteresis: U256::ZERO,
-            radiusMeters: 0,
-            maxAge: 0,
-            firstTime: due_at,
-            interval: 0,
-            maxFirings: 0,
-            action: FixedBytes([1; 4]),
-            actionGas: ACTION_GAS,
-            maxFeePerGas: BASE_FEE.into(),
-        };
+        let trigger = IThings::Trigger::new(IThings::TriggerKind::AtTime, [1; 4], ACTION_GAS, BASE_FEE.into());
+        let trigger = IThings::Trigger { startTime: due_at, ..trigger };
         self.owners.extend(std::iter::repeat_n(contract, count));
         self.repeat(contract, count, &IThings::createTriggerCall { trigger })?;
         self.flush()

@@ -6,10 +6,13 @@ use crate::{
         print_field,
         thing::{define_text, register_station},
     },
+    remote::describe_error,
 };
-use alloy_primitives::{Address, B256, U64, U256, keccak256};
+use alloy_primitives::{Address, B256, U64, keccak256};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_client::{Call, Device, Ed25519Key, Fees, MessageNumber, contracts::IThings};
+use pervade_client::{
+    Call, ClientError, Device, Ed25519Key, MessageNumber, PricingPolicy, TransactionSender, contracts::IThings,
+};
 use pervade_node::NodeError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -141,9 +144,11 @@ impl Fleet {
     /// Registers the devices from index `first` on, in batches.
     async fn register_from(&self, account: &Account, first: u32) -> Result<(), NodeError> {
         let (node, payer) = (&account.node, account.signer());
+        let failed = |error: ClientError| node.error(describe_error(&error, true));
+        let client = node.client(BLOCK_TIME_MAX)?;
+        let sender = TransactionSender::new(&client, PricingPolicy::DEFAULT);
         let call = Call::function(THINGS_ADDRESS, &self.registration(first, account.address())?, 0);
-        let params = json!([{ "from": account.address(), "to": THINGS_ADDRESS, "input": call.input }]);
-        let gas: u64 = node.call::<U64>("eth_estimateGas", params).await?.to();
+        let gas = sender.gas_limit(account.address(), &call, None).await.map_err(failed)?;
         // Fill at most half a block at a time, because fuller blocks raise the base fee for everyone.
         let head: BlockGasLimit = node.call("eth_getBlockByNumber", json!(["latest", false])).await?;
         let batch_size = (head.gas_limit.to::<u64>() / 2 / gas.max(1)).clamp(1, BATCH_MAX);
@@ -151,17 +156,16 @@ impl Fleet {
         let mut nonce: u64 = node.call::<U64>("eth_getTransactionCount", pending).await?.to();
         let numbers: Vec<u32> = (first..self.count).collect();
         for batch in numbers.chunks(usize::try_from(batch_size).unwrap_or(1)) {
-            let price: u128 = node.call::<U256>("eth_gasPrice", json!([])).await?.saturating_to();
-            let fees = Fees { max_fee_per_gas: price.saturating_mul(2), max_priority_fee_per_gas: 0 };
+            let fees = sender.suggested_fees().await.map_err(failed)?;
             for number in batch {
                 let registration = self.registration(*number, account.address())?;
-                let call = Call::function(THINGS_ADDRESS, &registration, gas.saturating_add(gas / 4));
-                let raw = json!([payer.sign(&call, nonce, fees)?.raw]);
+                let call = Call::function(THINGS_ADDRESS, &registration, gas);
+                let raw = payer.sign(&call, nonce, fees)?.raw;
                 nonce += 1;
                 if batch.last() == Some(number) {
-                    node.call_within::<Value>("eth_sendRawTransactionSync", raw, BLOCK_TIME_MAX).await?;
+                    sender.submit_and_wait(&raw).await.map_err(failed)?;
                 } else {
-                    node.call::<B256>("eth_sendRawTransaction", raw).await?;
+                    sender.submit(&raw).await.map_err(failed)?;
                 }
             }
             eprintln!("registered {} of {}", batch.last().map_or(0, |last| last + 1), self.count);

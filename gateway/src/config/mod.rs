@@ -1,4 +1,4 @@
-//! The gateway's TOML configuration: the operator's allow list, aliases and credentials.
+//! The gateway's TOML configuration: the operator's allow list, aliases, credentials and tenants.
 //!
 //! ```toml
 //! ca = ["consortium-ca.pem"]        # additional trusted certificate authorities
@@ -9,6 +9,8 @@
 //! host = "*.carrier.example"        # a host name, an IP address or a subdomain wildcard
 //! port = 8443                       # defaults to the scheme's port
 //! path = "/v1/quotes/*"             # * matches within a segment, a trailing ** matches any suffix
+//! tenants = ["0xf39F…2266"]         # the owners whose things may use the rule, or "*" for anyone
+//! operations = ["read"]             # read, write, invoke or subscribe
 //!
 //! [[alias]]                         # required to reach a non-public address
 //! host = "plc-7.plant.example"
@@ -19,21 +21,33 @@
 //! port = 8443
 //! kind = "bearer"                   # basic, bearer, apikey or certificate
 //! secret = "carrier.token"          # a file whose first line is the secret
+//! tenants = ["0xf39F…2266"]
+//! operations = ["read"]
+//!
+//! [[tenant]]                        # optional; overrides a tenant's budget and shares
+//! account = "0xf39F…2266"
+//! gas = 20000000
 //!
 //! [[ipfs]]
 //! url = "http://127.0.0.1:8080"     # an IPFS gateway or local node; needs an allow rule and possibly an alias
 //! ```
 //!
 //! File paths are relative to the directory of the configuration file.
+mod credential;
+
+pub(crate) use credential::{Credential, CredentialEntry, KeyPlacement, Secret};
+
 use crate::{
     error::GatewayError,
     limits,
     target::{Scheme, Target, TargetHost},
     telegram::{KeyFile, RawKeyFile},
+    tenant::{Audience, Permission, RawTenant, Tenant},
 };
+use credential::RawCredential;
 use serde::Deserialize;
 use std::{
-    fmt, fs,
+    fs,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
     sync::Arc,
@@ -47,10 +61,12 @@ pub struct GatewayConfig {
     pub(crate) authorities: Vec<Vec<u8>>,
     pub(crate) allow: Vec<AllowRule>,
     pub(crate) aliases: Vec<(TargetHost, IpAddr)>,
-    /// The credentials, each with the host and port that it may be sent to.
-    pub(crate) credentials: Vec<((TargetHost, u16), Credential)>,
+    pub(crate) credentials: Vec<CredentialEntry>,
     pub(crate) ipfs: Vec<Target>,
     pub(crate) keys: Vec<Arc<KeyFile>>,
+    pub(crate) tenants: Vec<RawTenant>,
+    /// Whether a tenant without its own gas budget gets the default one. Otherwise its gas is unlimited.
+    pub(crate) has_default_budget: bool,
 }
 
 /// An entry of the allow list.
@@ -60,6 +76,7 @@ pub(crate) struct AllowRule {
     pub(crate) host: HostPattern,
     pub(crate) port: u16,
     pub(crate) path: String,
+    pub(crate) audience: Audience,
 }
 
 /// An exact host, or all subdomains of a domain.
@@ -67,25 +84,6 @@ pub(crate) struct AllowRule {
 pub(crate) enum HostPattern {
     Exactly(TargetHost),
     Below(String),
-}
-
-/// A credential with which the gateway authenticates to a device or broker.
-#[derive(Debug, Clone)]
-pub(crate) enum Credential {
-    Basic { user: String, password: Secret },
-    Bearer { token: Secret },
-    ApiKey { key: Secret },
-    Certificate { pem: Secret },
-}
-
-/// A string that is redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Secret(pub(crate) String);
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(…)")
-    }
 }
 
 #[derive(Deserialize)]
@@ -104,6 +102,8 @@ struct RawConfig {
     ipfs: Vec<RawIpfsGateway>,
     #[serde(default)]
     keys: Vec<RawKeyFile>,
+    #[serde(default)]
+    tenant: Vec<RawTenant>,
 }
 
 #[derive(Deserialize)]
@@ -113,6 +113,10 @@ struct RawAllowRule {
     host: String,
     port: Option<u16>,
     path: String,
+    #[serde(default)]
+    tenants: Vec<Tenant>,
+    #[serde(default)]
+    operations: Vec<Permission>,
 }
 
 #[derive(Deserialize)]
@@ -124,29 +128,8 @@ struct RawAlias {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawCredential {
-    host: String,
-    port: u16,
-    kind: CredentialKind,
-    user: Option<String>,
-    secret: Option<PathBuf>,
-    certificate: Option<PathBuf>,
-    key: Option<PathBuf>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct RawIpfsGateway {
     url: String,
-}
-
-#[derive(Deserialize, Clone, Copy, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-enum CredentialKind {
-    Basic,
-    Bearer,
-    ApiKey,
-    Certificate,
 }
 
 impl Default for GatewayConfig {
@@ -159,19 +142,26 @@ impl Default for GatewayConfig {
             credentials: Vec::new(),
             ipfs: Vec::new(),
             keys: Vec::new(),
+            tenants: Vec::new(),
+            has_default_budget: true,
         }
     }
 }
 
 impl GatewayConfig {
-    /// Allows a URL such as `mqtt://localhost/plant` and every path below it.
+    /// Allows `tenants` every operation on a URL such as `mqtt://localhost/plant` and on every path below it.
     ///
     /// If the host is an IP address or `localhost`, an alias is added too, so that it is reachable even if it is not
     /// public.
     ///
     /// # Errors
-    /// Returns [`GatewayError::Field`] if the URL is invalid or its scheme is not supported.
-    pub fn allow_url(&mut self, url: &str) -> Result<(), GatewayError> {
+    /// Returns [`GatewayError::Field`] if the URL is invalid, its scheme is not supported, or there are no tenants.
+    pub fn allow_url(&mut self, url: &str, tenants: &[Tenant]) -> Result<(), GatewayError> {
+        if tenants.is_empty() {
+            let problem = "the URL serves nobody; list the owners of its things with --gateway.tenants (--tenants for \
+                           `pervade gateway`)";
+            return Err(invalid_field("allow".to_owned(), url, problem));
+        }
         let target = Target::parse(&url.replace(' ', "%20"), None).map_err(|failure| GatewayError::Field {
             field: "allow".to_owned(),
             value: format!("{url} ({})", failure.reason),
@@ -186,9 +176,15 @@ impl GatewayConfig {
         let whole = (!path.is_empty()).then(|| path.to_owned());
         for path in whole.into_iter().chain([format!("{path}/**")]) {
             let host = HostPattern::Exactly(target.host.clone());
-            self.allow.push(AllowRule { scheme: target.scheme, host, port: target.port, path });
+            let audience = Audience::all_operations(tenants);
+            self.allow.push(AllowRule { scheme: target.scheme, host, port: target.port, path, audience });
         }
         Ok(())
+    }
+
+    /// Removes the gas limit of the tenants that have no budget of their own, as suits a development network.
+    pub fn remove_default_budget(&mut self) {
+        self.has_default_budget = false;
     }
 
     /// Reads and validates a configuration file and the files that it refers to.
@@ -225,6 +221,8 @@ impl GatewayConfig {
         let enumerate = |field: &'static str| move |index: usize, part: &str| format!("{field}[{index}].{part}");
         Ok(Self {
             attempt_timeout: Duration::from_millis(attempt_ms),
+            tenants: parsed.tenant,
+            has_default_budget: true,
             authorities: parsed
                 .ca
                 .iter()
@@ -295,8 +293,9 @@ impl RawAllowRule {
             return Err(invalid_field(field(index, "port"), 0, "must be between 1 and 65535"));
         }
         let port = self.port.unwrap_or(self.scheme.default_port());
+        let audience = Audience::new(&format!("allow[{index}]"), self.tenants, self.operations)?;
         // Topic names may contain spaces, which are percent-encoded in target paths.
-        Ok(AllowRule { scheme: self.scheme, host: pattern, port, path: self.path.replace(' ', "%20") })
+        Ok(AllowRule { scheme: self.scheme, host: pattern, port, path: self.path.replace(' ', "%20"), audience })
     }
 }
 
@@ -321,55 +320,6 @@ impl RawIpfsGateway {
     }
 }
 
-impl RawCredential {
-    fn check(
-        self,
-        index: usize,
-        directory: &Path,
-        field: &impl Fn(usize, &str) -> String,
-    ) -> Result<((TargetHost, u16), Credential), GatewayError> {
-        let field_name = |part: &str| field(index, part);
-        let endpoint = (host(field_name("host"), &self.host)?, self.port);
-        if self.port == 0 {
-            return Err(invalid_field(field_name("port"), 0, "must be between 1 and 65535"));
-        }
-        let given = [
-            ("user", self.user.is_some(), self.kind == CredentialKind::Basic),
-            ("secret", self.secret.is_some(), self.kind != CredentialKind::Certificate),
-            ("certificate", self.certificate.is_some(), self.kind == CredentialKind::Certificate),
-            ("key", self.key.is_some(), self.kind == CredentialKind::Certificate),
-        ];
-        for (part, is_set, is_required) in given {
-            if is_set != is_required {
-                let problem = if is_required {
-                    "required for this credential kind"
-                } else {
-                    "not allowed for this credential kind"
-                };
-                return Err(invalid_field(field_name(part), "", problem));
-            }
-        }
-        let file = |part: &str, file: Option<PathBuf>| {
-            read(field_name(part) + ": ", &directory.join(file.unwrap_or_default()))
-        };
-        let line = |path: Option<PathBuf>| {
-            file("secret", path).map(|text| Secret(text.lines().next().unwrap_or_default().to_owned()))
-        };
-        let credential = match self.kind {
-            CredentialKind::Basic => {
-                Credential::Basic { user: self.user.unwrap_or_default(), password: line(self.secret)? }
-            }
-            CredentialKind::Bearer => Credential::Bearer { token: line(self.secret)? },
-            CredentialKind::ApiKey => Credential::ApiKey { key: line(self.secret)? },
-            CredentialKind::Certificate => {
-                let certificate = file("certificate", self.certificate)?;
-                Credential::Certificate { pem: Secret(certificate + "\n" + &file("key", self.key)?) }
-            }
-        };
-        Ok((endpoint, credential))
-    }
-}
-
 fn host(field: String, text: &str) -> Result<TargetHost, GatewayError> {
     TargetHost::parse(text)
         .ok_or_else(|| invalid_field(field, text, "expected a host name or an IP address (IPv6 in brackets)"))
@@ -390,88 +340,4 @@ fn read(field: String, file: &Path) -> Result<String, GatewayError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(text: &str) -> Result<GatewayConfig, String> {
-        let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("token"), "s3cret\n").unwrap();
-        let file = directory.path().join("gateway.toml");
-        fs::write(&file, text).unwrap();
-        GatewayConfig::read(&file).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn allow_url_covers_path_and_descendants() {
-        let mut config = GatewayConfig::default();
-        config.allow_url("mqtt://localhost/plant").unwrap();
-        config.allow_url("amqp://10.0.0.7").unwrap();
-        assert!(config.allow_url("ftp://localhost").unwrap_err().to_string().contains("mqtt://localhost/plant"));
-        let rules: Vec<_> = config.allow.iter().map(|rule| (rule.port, rule.path.as_str())).collect();
-        assert_eq!(rules, [(1883, "/plant"), (1883, "/plant/**"), (5672, "/**")]);
-        assert_eq!(config.aliases.len(), 2);
-        config.allow_url("https://things.example/").unwrap();
-        assert_eq!(config.aliases.len(), 2, "a public host name needs no alias");
-    }
-
-    #[test]
-    fn parses_config_and_redacts_secrets() {
-        let config = parse(
-            r#"
-            [[allow]]
-            scheme = "https"
-            host = "*.carrier.example"
-            path = "/v1/**"
-            [[alias]]
-            host = "plc.plant.example"
-            address = "10.20.0.7"
-            [[credential]]
-            host = "api.carrier.example"
-            port = 443
-            kind = "basic"
-            user = "pervade"
-            secret = "token"
-            "#,
-        )
-        .unwrap();
-        assert_eq!(config.allow[0].port, 443);
-        assert_eq!(config.attempt_timeout, limits::ATTEMPT_TIMEOUT);
-        let debug = format!("{config:?}");
-        assert!(!debug.contains("s3cret"), "{debug}");
-        let Credential::Basic { user, password } = &config.credentials[0].1 else { panic!("{debug}") };
-        assert_eq!((user.as_str(), password.0.as_str()), ("pervade", "s3cret"));
-    }
-
-    #[test]
-    fn errors_name_the_invalid_field() {
-        for (text, field) in [
-            ("allowed = 1", "allowed"),
-            ("[[allow]]\nscheme = 'ftp'\nhost = 'a.b'\npath = '/'", "ftp"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a.b'\npath = '/'\nmethod = 'GET'", "method"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a.b'", "path"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a b'\npath = '/'", "allow[0].host"),
-            ("[[allow]]\nscheme = 'http'\nhost = '*.com'\npath = '/'", "allow[0].host"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a.b'\npath = 'x'", "allow[0].path"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a.b'\npath = '/**/x'", "allow[0].path"),
-            ("[[allow]]\nscheme = 'http'\nhost = 'a.b'\npath = '/'\nport = 0", "allow[0].port"),
-            ("[[alias]]\nhost = 'a.b'\naddress = 'nowhere'", "address"),
-            ("[[alias]]\nhost = '10.0.0.1'\naddress = '10.0.0.2'", "alias[0].address"),
-            ("attempt_ms = 0", "attempt_ms"),
-            ("attempt_ms = 10001", "attempt_ms"),
-            ("[[credential]]\nhost = 'a.b'\nkind = 'bearer'\nsecret = 'token'", "port"),
-            ("[[credential]]\nhost = 'a.b'\nport = 0\nkind = 'bearer'\nsecret = 'token'", "credential[0].port"),
-            ("[[credential]]\nhost = 'a.b'\nport = 1\nkind = 'bearer'", "credential[0].secret"),
-            (
-                "[[credential]]\nhost = 'a.b'\nport = 1\nkind = 'bearer'\nsecret = 'token'\nuser = 'x'",
-                "credential[0].user",
-            ),
-            ("[[credential]]\nhost = 'a.b'\nport = 1\nkind = 'bearer'\nsecret = 'missing'", "credential[0].secret: "),
-            ("ca = ['token', 'missing.pem']", "ca[1]: "),
-            ("[[ipfs]]\nurl = 'ipfs://a.b'", "ipfs[0].url"),
-            ("[[ipfs]]\nurl = 'https://a.b/?x=1'", "ipfs[0].url"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(error.contains(field), "{text}: {error}");
-        }
-    }
-}
+mod tests;

@@ -1,13 +1,15 @@
 //! Tests of a session against a scripted node.
+mod tenants;
+
 use super::*;
 use crate::{
-    Delivery, GatewayConfig, SystemResolver,
+    Delivery, GatewayConfig, Presence, SystemResolver,
     service::{
         chain::{RegisteredThing, TrustLevel},
         limits::{DEDUP_AFTER_START, KEYS_READ_MAX, UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
         mailbox::attestation_rank,
         outages::GapStart,
-        subscriptions::{Feed, ReceivedMessage},
+        subscriptions::{Feed, ONLINE_PAYLOAD, ReceivedMessage},
         transactions::GAS_MAX,
     },
     subscription::{AckWindow, Settlement},
@@ -16,7 +18,7 @@ use alloy_primitives::{Bytes, U64, keccak256};
 use alloy_sol_types::{SolEvent, SolValue};
 use async_trait::async_trait;
 use ed25519_dalek::{Signer, SigningKey};
-use pervade_contracts::{DeviceMessage, IThings, digest};
+use pervade_contracts::{DeviceMessage, IThings, OFFLINE_MAPPING, digest};
 use serde_json::{
     Value, json,
     value::{RawValue, to_raw_value},
@@ -24,6 +26,8 @@ use serde_json::{
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 const OTHER: Address = Address::repeat_byte(2);
+/// A tenant whose budget allows one transaction.
+const LIMITED: Address = Address::repeat_byte(3);
 /// A payload whose gas estimate exceeds the transaction gas limit.
 const EXPENSIVE: &str = "dear";
 
@@ -65,7 +69,8 @@ impl ScriptedNode {
             let (payload, gateway) = (keccak256(payload), gateway.into_word());
             if range.contains(number) && matches_topic(2, payload) && matches_topic(3, gateway) {
                 logs.push(json!({
-                    "topics": [B256::ZERO, B256::ZERO, payload, gateway], "data": "0x",
+                    "topics": [B256::ZERO, B256::ZERO, payload, gateway],
+                    "data": Bytes::from((IThings::TrustLevel::Gateway, 0u64).abi_encode()),
                     "blockNumber": U64::from(*number), "transactionHash": B256::ZERO,
                 }));
             }
@@ -93,6 +98,7 @@ impl NodeRpc for ScriptedNode {
                 let time = U64::from(self.time.load(Ordering::Relaxed));
                 json!({ "number": "0x3e8", "timestamp": time, "baseFeePerGas": "0x1" })
             }
+            "eth_blockNumber" => json!("0x3e8"),
             "eth_getTransactionCount" => json!("0x0"),
             "pervade_getRequests" => json!({ "requests": [], "next": null }),
             "pervade_getThings" => json!({ "things": [], "next": null }),
@@ -143,10 +149,9 @@ struct SessionFixture {
 
 impl SessionFixture {
     async fn new(attestations: Option<Vec<PastAttestation>>) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("gateway.toml");
-        std::fs::write(&file, "").unwrap();
-        let bindings = Bindings::new(GatewayConfig::read(&file).unwrap(), SystemResolver).unwrap();
+        let mut config = GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 1"));
+        config.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone, Tenant::Account(LIMITED)]).unwrap();
+        let bindings = Bindings::new(config, SystemResolver).unwrap();
         let (own, status) = (signer().address(), StatusBoard::default());
         let mut state = ServiceState::new(Arc::new(bindings), own, status.clone());
         let gateways = vec![own, OTHER];
@@ -158,7 +163,8 @@ impl SessionFixture {
         let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
         let registered =
             RegisteredThing { description, gateways, trust_level: TrustLevel::Gateway, ..Default::default() };
-        state.subscriptions.set(thing, Some(registered));
+        let principal = state.bindings.tenants().principal(registered.owner);
+        state.subscriptions.set(thing, Some(OwnedThing { registered, principal }));
         Self { node, session, state, thing, broker: AckWindow::new() }
     }
 
@@ -169,6 +175,8 @@ impl SessionFixture {
             loss: None,
             thing: self.thing,
             body,
+            presence: None,
+            received_at: Instant::now(),
             delivery: Delivery::First,
             missed: None,
             mapping: B256::ZERO,
@@ -186,6 +194,16 @@ impl SessionFixture {
         self.session.started = Instant::now().checked_sub(DEDUP_AFTER_START).unwrap();
         let arrived = self.arrived(Bytes::from_static(payload.as_bytes()));
         self.session.receive(&mut self.state, vec![ReceivedMessage { delivery, missed, ..arrived }]).await;
+    }
+
+    async fn receive_retained(&mut self, presence: Presence) {
+        let (body, mapping) = match presence {
+            Presence::Offline => (Bytes::new(), OFFLINE_MAPPING),
+            Presence::Online => (Bytes::from_static(ONLINE_PAYLOAD), B256::ZERO),
+        };
+        let (delivery, presence) = (Delivery::Retained, Some(presence));
+        let arrived = ReceivedMessage { delivery, presence, mapping, ..self.arrived(body) };
+        self.session.receive(&mut self.state, vec![arrived]).await;
     }
 
     /// Returns a message from the thing, signed with the key from `seed`.
@@ -347,6 +365,7 @@ async fn submits_unverified_message_when_queue_is_full() {
         let (source, arrived_at) = (fixture.thing, Instant::now());
         fixture.state.unverified.push_back(SignedMessage {
             source,
+            tenant: Tenant::Anyone,
             message,
             ack_handle,
             maybe_duplicate: true,
@@ -371,4 +390,47 @@ async fn limits_key_lookups_per_iteration() {
     fixture.session.receive(&mut fixture.state, all).await;
     assert_eq!((fixture.state.signed.is_empty(), fixture.state.mailbox.len()), (false, 0));
     assert_eq!((fixture.receive_signed(&[]).await, fixture.state.unverified.len()), (1, KEYS_READ_MAX));
+}
+
+#[tokio::test]
+async fn dates_message_by_its_arrival_and_keeps_order() {
+    let mut fixture = SessionFixture::new(Some(Vec::new())).await;
+    let mut times = Vec::new();
+    for waited_seconds in [20, 10, 15] {
+        let received_at = Instant::now().checked_sub(Duration::from_secs(waited_seconds)).unwrap();
+        let arrived = ReceivedMessage { received_at, ..fixture.arrived(Bytes::from_static(b"warm")) };
+        fixture.session.receive(&mut fixture.state, vec![arrived]).await;
+        let message = fixture
+            .state
+            .mailbox
+            .get(Tenant::Anyone)
+            .unwrap()
+            .message((fixture.thing, fixture.state.last_number))
+            .unwrap();
+        times.push(message.observedAtMs);
+    }
+    let age_ms = fixture.session.clock.milliseconds(Instant::now()) - times[0];
+    assert!((19_990..25_000).contains(&age_ms), "{age_ms}");
+    assert!(times[1] >= times[0] + 9_990 && times[2] == times[1], "{times:?}");
+}
+
+#[tokio::test]
+async fn publishes_retained_presence_only_if_it_changes_the_last_report() {
+    let (death, online) = (|block| (block, "", OTHER), |block| (block, "pervade:online", OTHER));
+    for (history, news) in [
+        (vec![], Presence::Offline),
+        (vec![death(100), (200, "warm", OTHER)], Presence::Online),
+        (vec![death(100), online(200)], Presence::Offline),
+        (vec![online(100), death(200)], Presence::Online),
+    ] {
+        for presence in [Presence::Online, Presence::Offline] {
+            let mut fixture = SessionFixture::new(Some(history.clone())).await;
+            fixture.receive_retained(presence).await;
+            assert_eq!(fixture.publish().await, usize::from(presence == news), "{presence:?} after {history:?}");
+        }
+    }
+    let mut fixture = SessionFixture::new(Some(Vec::new())).await;
+    fixture.receive_retained(Presence::Offline).await;
+    fixture.receive_retained(Presence::Online).await;
+    assert_eq!((fixture.publish().await, fixture.state.mailbox.len()), (1, 2), "the death is not on chain yet");
 }

@@ -1,0 +1,140 @@
+//! Tests who can use a running node: API keys and closed networks, from the settings file to a reload.
+use std::{
+    fs::{self, File, Permissions},
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::{Child, Command, Output, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+fn pervade(dir: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pervade"));
+    command.current_dir(dir).env_clear().args(arguments.split(' '));
+    command
+}
+
+fn run(dir: &Path, arguments: &str) -> Output {
+    pervade(dir, arguments).output().unwrap()
+}
+
+fn succeed(dir: &Path, arguments: &str) -> String {
+    let output = run(dir, arguments);
+    assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn free_ports<const N: usize>() -> [u16; N] {
+    [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).map(|listener| listener.local_addr().unwrap().port())
+}
+
+/// Returns the raw response to an HTTP request, or nothing if the server is not up yet.
+fn http(port: u16, request_line: &str, body: &str) -> String {
+    let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)) else { return String::new() };
+    let head = "host: localhost\r\ncontent-type: application/json\r\nconnection: close";
+    let request = format!("{request_line} HTTP/1.1\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let mut response = String::new();
+    stream
+        .write_all(request.as_bytes())
+        .and_then(|()| stream.read_to_string(&mut response))
+        .map(|_| response)
+        .unwrap_or_default()
+}
+
+/// A node process, which is killed when it is dropped.
+struct RunningNode {
+    child: Child,
+    dir: PathBuf,
+    http_port: u16,
+}
+
+impl RunningNode {
+    fn start(dir: &Path, http_port: u16, arguments: &str) -> Self {
+        let log = File::create(dir.join("log")).unwrap();
+        let arguments = format!("node --http.port {http_port} --ws=false {arguments}");
+        let child = pervade(dir, &arguments).stdout(Stdio::null()).stderr(log).spawn().unwrap();
+        Self { child, dir: dir.to_owned(), http_port }
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.dir.join("log")).unwrap()
+    }
+
+    fn wait_until(&self, what: &str, condition: impl Fn() -> bool) {
+        let started = Instant::now();
+        while !condition() {
+            assert!(started.elapsed() < WAIT_TIME_MAX, "timed out until {what}:\n{}", self.log());
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Returns whether the result of a method without parameters is zero, or `None` if there is no result.
+    fn is_zero(&self, method: &str) -> Option<bool> {
+        let response = http(self.http_port, "POST /", &format!(r#"{{"jsonrpc":"2.0","id":1,"method":"{method}"}}"#));
+        response.split_once(r#""result":"#).map(|(_, result)| result.starts_with(r#""0x0""#))
+    }
+
+    fn reload(&self, settings: &str) {
+        fs::write(self.dir.join("node.toml"), settings).unwrap();
+        self.wait_until("it reloads", || run(&self.dir, "admin reload").status.success());
+    }
+}
+
+impl Drop for RunningNode {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn exposed_node_warns_until_it_requires_a_key_that_the_cli_can_pass() {
+    const WARNING: &str = "exposed without authentication";
+    let (dir, [port]) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = dir.path();
+    fs::write(dir.join("keys"), "0123456789abcdef read\n").unwrap();
+    fs::set_permissions(dir.join("keys"), Permissions::from_mode(0o600)).unwrap();
+    fs::write(dir.join("node.toml"), "").unwrap();
+    let node = RunningNode::start(dir, port, "--dev --config node.toml --ipcpath pervade.ipc --http.addr 0.0.0.0");
+    node.wait_until("it warns", || node.log().contains(WARNING));
+    assert_eq!(node.is_zero("eth_blockNumber"), Some(true));
+
+    node.reload("[rpc]\nauth = true\nkeys = \"keys\"\n");
+    assert_eq!(node.log().matches(WARNING).count(), 1);
+    assert_eq!(node.is_zero("eth_blockNumber"), None);
+    succeed(dir, &format!("status --rpc http://127.0.0.1:{port}/0123456789abcdef"));
+    succeed(dir, &format!("status --rpc http://:0123456789abcdef@127.0.0.1:{port}"));
+    let rejected = run(dir, &format!("status --rpc http://127.0.0.1:{port}/mistyped-secret"));
+    let printed = String::from_utf8(rejected.stderr).unwrap();
+    assert!(printed.contains("--rpc.keys") && !printed.contains("mistyped-secret"), "{printed}");
+}
+
+#[test]
+fn follower_gets_blocks_from_closed_network_only_while_it_is_allowed() {
+    let (dir, [port, metrics, validator_http, follower_http]) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = dir.path();
+    succeed(dir, "testnet init --dir . --validators 1 --host 127.0.0.1 --chain-id 4242 --empty-block-period-ms 200");
+    let settings = fs::read_to_string(dir.join("node0/node.toml")).unwrap();
+    let address = succeed(dir, &format!("keys node node0/nodekey --host 127.0.0.1 --port {port}"));
+    let own_address = succeed(dir, "keys node nodekey --host 127.0.0.1");
+    let follower_id = own_address.trim().rsplit('/').next().unwrap();
+
+    let arguments = format!("--config node.toml --addr 127.0.0.1 --port {port} --metrics 127.0.0.1:{metrics}");
+    let validator = RunningNode::start(&dir.join("node0"), validator_http, &arguments);
+    validator.wait_until("it has blocks", || validator.is_zero("eth_blockNumber") == Some(false));
+    let arguments = "--chain genesis.json --datadir data --nodekey nodekey --syncmode full --addr 127.0.0.1 --port 0";
+    let follower = RunningNode::start(dir, follower_http, &format!("{arguments} --trusted-peers {}", address.trim()));
+    validator
+        .wait_until("it rejects the follower", || http(metrics, "GET /metrics", "").contains(r#"reason="closed""#));
+    follower.wait_until("it serves an empty chain", || follower.is_zero("eth_blockNumber") == Some(true));
+
+    validator.reload(&settings.replace("allowed-peers = [", &format!("allowed-peers = [\"{follower_id}\"")));
+    follower.wait_until("it has blocks", || follower.is_zero("eth_blockNumber") == Some(false));
+    validator.reload(&settings);
+    follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
+}

@@ -1,0 +1,315 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {IPrecompile} from "../IPrecompile.sol";
+import {ISemantics} from "../ISemantics.sol";
+import {IThings} from "../IThings.sol";
+import {MockGeodesy} from "./MockGeodesy.sol";
+import {MockTriggerQueues} from "./MockTriggerQueues.sol";
+
+/// @notice A decoded value.
+/// @param value The number, 0 or 1 for a boolean, or a packed position.
+/// @param timeMs The timestamp in the payload, or zero to use the time of the message.
+struct MockReading {
+    bytes32 subject;
+    bytes32 property;
+    ISemantics.ValueKind kind;
+    int256 value;
+    int8 exponent;
+    uint64 timeMs;
+}
+
+/// @notice A message that the chain has accepted and decoded. A `mappingId` of 1 marks a death certificate.
+struct MockMessage {
+    bytes32 thing;
+    bytes32 mappingId;
+    bytes32 model;
+    IThings.TrustLevel trustLevel;
+    uint64 timeMs;
+    MockReading[] readings;
+}
+
+/// @title The part of the Things mock that decides when each kind of trigger fires
+abstract contract MockTriggerRules is MockTriggerQueues {
+    bytes32 private constant DEATH_CERTIFICATE = bytes32(uint256(1));
+
+    /// @dev The live or the late state of a Threshold, Sustained or Geofence trigger.
+    struct Latch { bool fired; uint32 runReadings; uint64 runStartMs; uint64 runLatestMs; }
+
+    /// @dev The state of a trigger for one thing and subject.
+    struct Track {
+        Latch live;
+        Latch late;
+        uint64 watermarkMs;
+        uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
+        mapping(uint256 slot => bool) covered;
+        mapping(uint256 slot => bool) exposed;
+        uint64 exposedSeconds;
+        uint256 timer;                      // Silence: the index in `timers` plus one.
+    }
+
+    struct Timer { bytes32 thing; bytes32 subject; uint64 due; bool running; bool silent; }
+
+    /// @dev The latest report of one of the two things of a Colocated or Encountered trigger.
+    struct Side { bool seen; uint64 timeMs; uint64 usedMs; int256 position; }
+
+    struct State {
+        mapping(bytes32 thing => mapping(bytes32 subject => Track)) tracks;
+        Timer[] timers;
+        bool awaitsFirstReading;            // Silence: the first timer stands for any subject.
+        Side[2] sides;
+        bool together;
+        uint64 nextTime;                    // AtTime, Every.
+    }
+
+    mapping(uint256 triggerId => State) internal _states;
+
+    /// @dev Rejects the settings that the precompile rejects.
+    function _validate(IThings.Trigger memory t) internal view {
+        IThings.TriggerKind kind = t.kind;
+        bool exposure = kind == IThings.TriggerKind.Exposure;
+        _require(t.action != 0 && t.actionGas != 0, IThings.TriggerFault.MissingAction);
+        _limit(t.actionGas, IPrecompile.Limit.CallbackGas, 2_000_000);
+        _require(t.maxFeePerGas >= block.basefee, IThings.TriggerFault.FeeCapTooLow);
+        _require((t.startTime | t.endTime | t.duration | t.interval) < 1 << 37, IThings.TriggerFault.TimeOutOfRange);
+        _require(t.hysteresis < 1 << 255, IThings.TriggerFault.HysteresisTooLarge);
+        _require(t.endTime == 0 ? !exposure : t.endTime > t.startTime, IThings.TriggerFault.InvalidPeriod);
+        _limit(t.maxPending, IPrecompile.Limit.PendingFirings, 65_536);
+        _limit(t.minReadings, IPrecompile.Limit.MinReadings, 65_535);
+        _limit(t.radiusMeters, IPrecompile.Limit.RadiusMeters, 100_000);
+        if (_isNumeric(kind)) _require(t.property != 0, IThings.TriggerFault.MissingProperty);
+        if (_isSpatial(kind)) _limit(t.hysteresis, IPrecompile.Limit.RadiusMeters, 100_000);
+        if (_isPair(kind)) _require(t.thing != t.otherThing, IThings.TriggerFault.SameThing);
+        if (exposure || kind == IThings.TriggerKind.Every) _require(t.interval != 0, IThings.TriggerFault.MissingInterval);
+        if (exposure) {
+            _require((t.endTime - t.startTime) % t.interval == 0, IThings.TriggerFault.InvalidPeriod);
+            _limit((t.endTime - t.startTime) / t.interval, IPrecompile.Limit.ExposureSlots, 32_768);
+        } else if (kind == IThings.TriggerKind.Sustained) {
+            _require(t.duration != 0 || t.minReadings != 0, IThings.TriggerFault.MissingDuration);
+        } else if (kind == IThings.TriggerKind.Silence) {
+            _require(t.duration != 0, IThings.TriggerFault.MissingDuration);
+        } else if (kind == IThings.TriggerKind.Geofence) {
+            _limit(t.area.length, IPrecompile.Limit.PolygonVertices, 16);
+            _require(MockGeodesy.isValidArea(t.area, t.radiusMeters), IThings.TriggerFault.InvalidArea);
+        }
+    }
+
+    function _startTimers(Record storage record, bool onFleet) internal {
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
+        state.nextTime = t.startTime;
+        if (t.kind != IThings.TriggerKind.Silence || onFleet) return;
+        state.timers.push(Timer(t.thing, t.subject == 0 ? t.thing : t.subject, 0, true, false));
+        state.awaitsFirstReading = true;
+        _restartTimers(record);
+    }
+
+    function _restartTimers(Record storage record) internal {
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
+        uint64 from = state.awaitsFirstReading && t.startTime > block.timestamp ? t.startTime : uint64(block.timestamp);
+        for (uint256 i = 0; i < state.timers.length; i++) state.timers[i].due = from + t.duration;
+    }
+
+    /// @dev Fires what has become due by the block time.
+    function _checkTimers(Record storage record) internal {
+        if (record.status != IThings.TriggerStatus.Active) return;
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
+        IThings.Firing memory firing;
+        for (uint256 i = 0; i < state.timers.length; i++) {
+            Timer storage timer = state.timers[i];
+            if (!timer.running || timer.due > block.timestamp || (t.endTime != 0 && timer.due >= t.endTime)) continue;
+            if (_funds[record.owner] == 0) return _suspend(record, IThings.SuspensionReason.Underfunded);
+            (timer.running, timer.silent) = (false, true);
+            (firing.thing, firing.subject, firing.timeMs) = (timer.thing, timer.subject, timer.due * 1000);
+            _fire(record, firing);
+        }
+        if (!_isTimed(t.kind) || state.nextTime > block.timestamp) return;
+        firing.timeMs = state.nextTime * 1000;
+        _fire(record, firing);
+        if (t.kind == IThings.TriggerKind.AtTime) record.status = IThings.TriggerStatus.Ended;
+        if (record.status == IThings.TriggerStatus.Ended) return;
+        uint64 until = t.endTime != 0 && t.endTime <= block.timestamp ? t.endTime - 1 : uint64(block.timestamp);
+        uint64 missed = (until - state.nextTime) / t.interval;
+        record.dropped += missed;
+        state.nextTime += (missed + 1) * t.interval;
+        if (t.endTime != 0 && state.nextTime >= t.endTime) record.status = IThings.TriggerStatus.Ended;
+    }
+
+    /// @dev Evaluates a message of a thing that the trigger watches.
+    function _evaluate(Record storage record, MockMessage memory message) internal {
+        IThings.Trigger storage t = record.config;
+        if (message.trustLevel < t.minTrustLevel || (t.mappingId != 0 && t.mappingId != message.mappingId)) return;
+        if (t.kind == IThings.TriggerKind.Silence && message.mappingId == DEATH_CERTIFICATE) return;
+        if (t.property == 0 && (t.kind == IThings.TriggerKind.Published || t.kind == IThings.TriggerKind.Silence)) {
+            return _evaluateReading(record, message, MockReading(message.thing, 0, ISemantics.ValueKind.Number, 0, 0, 0));
+        }
+        for (uint256 i = 0; i < message.readings.length; i++) {
+            MockReading memory reading = message.readings[i];
+            if (t.property != 0 && (t.property != reading.property || t.model != message.model)) continue;
+            if (_isNumeric(t.kind) && reading.kind != ISemantics.ValueKind.Number && reading.kind != ISemantics.ValueKind.Bool) continue;
+            if (_isSpatial(t.kind) && reading.kind != ISemantics.ValueKind.Position) continue;
+            _evaluateReading(record, message, reading);
+        }
+    }
+
+    function _evaluateReading(Record storage record, MockMessage memory message, MockReading memory reading) private {
+        IThings.Trigger storage t = record.config;
+        IThings.Firing memory firing;
+        (firing.thing, firing.subject, firing.value, firing.exponent) = (message.thing, reading.subject, reading.value, reading.exponent);
+        firing.timeMs = reading.timeMs == 0 ? message.timeMs : reading.timeMs;
+        if (record.status != IThings.TriggerStatus.Active || (t.subject != 0 && t.subject != reading.subject)) return;
+        if (firing.timeMs < t.startTime * 1000 || (t.endTime != 0 && firing.timeMs >= t.endTime * 1000)) return;
+
+        Track storage track = _states[record.id].tracks[message.thing][reading.subject];
+        bool fires;
+        if (t.kind == IThings.TriggerKind.Published) fires = true;
+        else if (t.kind == IThings.TriggerKind.Exposure) fires = _exposure(t, track, firing);
+        else if (t.kind == IThings.TriggerKind.Silence) fires = _silence(_states[record.id], t, track, firing);
+        else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(_states[record.id], t, firing);
+        else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(_states[record.id], t, firing);
+        else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
+        else fires = _threshold(t, _latch(track, firing), firing, reading.timeMs != 0);
+        if (fires) _fire(record, firing);
+    }
+
+    /// @dev Selects the live or the late state, and sets `firing.late`.
+    function _latch(Track storage track, IThings.Firing memory firing) private returns (Latch storage) {
+        firing.late = firing.timeMs < track.watermarkMs;
+        if (!firing.late) {
+            track.watermarkMs = firing.timeMs;
+            return track.live;
+        }
+        if (firing.timeMs > track.backlogMarkMs) {
+            delete track.late;
+            track.backlogMarkMs = track.watermarkMs;
+        }
+        return track.late;
+    }
+
+    /// @dev Evaluates Threshold and Sustained triggers.
+    function _threshold(IThings.Trigger storage t, Latch storage latch, IThings.Firing memory firing, bool timestamped) private returns (bool) {
+        (bool beyond, bool back) = _compare(t, firing);
+        if (!beyond) latch.runReadings = 0;
+        if (back) latch.fired = false;
+        if (!beyond || latch.fired) return false;
+        if (t.kind == IThings.TriggerKind.Sustained) {
+            if (latch.runReadings == 0 || !_isWithinGap(t, firing.timeMs, latch.runLatestMs)) {
+                (latch.runReadings, latch.runStartMs) = (1, firing.timeMs);
+            } else if (!timestamped || firing.timeMs != latch.runLatestMs) {
+                latch.runReadings++;
+            }
+            latch.runLatestMs = firing.timeMs;
+            bool longEnough = t.duration != 0 && _difference(firing.timeMs, latch.runStartMs) >= t.duration * 1000;
+            if (!longEnough && (t.minReadings == 0 || latch.runReadings < t.minReadings)) return false;
+        }
+        return latch.fired = true;
+    }
+
+    function _exposure(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing) private returns (bool) {
+        uint256 slot = (firing.timeMs / 1000 - t.startTime) / t.interval;
+        track.covered[slot] = true;
+        (bool beyond,) = _compare(t, firing);
+        if (!beyond || track.exposed[slot]) return false;
+        track.exposed[slot] = true;
+        bool wasBelow = track.exposedSeconds < t.duration;
+        track.exposedSeconds += t.interval;
+        (firing.value, firing.exponent) = (int256(uint256(track.exposedSeconds)), 0);
+        return wasBelow && track.exposedSeconds >= t.duration;
+    }
+
+    function _silence(State storage state, IThings.Trigger storage t, Track storage track, IThings.Firing memory firing)
+        private
+        returns (bool cleared)
+    {
+        Timer memory restarted = Timer(firing.thing, firing.subject, uint64(block.timestamp) + t.duration, true, false);
+        if (track.timer == 0) {
+            if (!state.awaitsFirstReading) state.timers.push(restarted);
+            (track.timer, state.awaitsFirstReading) = (state.timers.length, false);
+        }
+        Timer storage timer = state.timers[track.timer - 1];
+        (cleared, firing.kind, firing.subject) = (timer.silent, IThings.FiringKind.Cleared, timer.subject);
+        state.timers[track.timer - 1] = restarted;
+    }
+
+    function _geofence(IThings.Trigger storage t, Latch storage latch, IThings.Firing memory firing) private returns (bool) {
+        int256[] memory area = t.area;
+        int256 outside;
+        if (area.length == 1) outside = MockGeodesy.chord(area[0], firing.value) - _meters(t.radiusMeters);
+        else if (!MockGeodesy.contains(area, firing.value)) outside = MockGeodesy.distanceToEdge(area, firing.value) + 1;
+        if (latch.fired ? outside <= _meters(t.hysteresis) : outside > 0) return false;
+        if (latch.fired) firing.kind = IThings.FiringKind.Cleared;
+        latch.fired = !latch.fired;
+        return true;
+    }
+
+    function _colocated(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool fires) {
+        (Side storage own, Side storage other) = _sides(state, t, firing.thing);
+        if (firing.timeMs < own.timeMs) return false;
+        (own.seen, own.timeMs, own.position) = (true, firing.timeMs, firing.value);
+        if (!other.seen || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
+        int256 excess = MockGeodesy.chord(own.position, other.position) - _meters(t.radiusMeters);
+        fires = !state.together && excess <= 0;
+        state.together = excess <= (state.together ? _meters(t.hysteresis) : int256(0));
+        firing.subject = firing.thing == t.thing ? t.otherThing : t.thing;
+    }
+
+    function _encountered(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool) {
+        if (firing.subject != (firing.thing == t.thing ? t.otherThing : t.thing)) return false;
+        (Side storage own, Side storage other) = _sides(state, t, firing.thing);
+        if (firing.timeMs > own.timeMs) own.timeMs = firing.timeMs;
+        if (own.timeMs == own.usedMs || other.timeMs == other.usedMs || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
+        (own.usedMs, other.usedMs) = (own.timeMs, other.timeMs);
+        firing.timeMs = own.timeMs > other.timeMs ? own.timeMs : other.timeMs;
+        return true;
+    }
+
+    function _sides(State storage state, IThings.Trigger storage t, bytes32 thing) private view returns (Side storage own, Side storage other) {
+        uint256 index = thing == t.thing ? 0 : 1;
+        return (state.sides[index], state.sides[1 - index]);
+    }
+
+    /// @dev Compares at the finer of the two scales. Unlike the precompile, this reverts if a scaled number overflows.
+    function _compare(IThings.Trigger storage t, IThings.Firing memory firing) private view returns (bool beyond, bool back) {
+        int256 digits = int256(t.exponent) - firing.exponent;
+        int256 unit = digits > 0 ? int256(10 ** uint256(digits)) : int256(1);
+        int256 excess = firing.value * (digits < 0 ? int256(10 ** uint256(-digits)) : int256(1)) - t.threshold * unit;
+        bool[6] memory holds = [excess < 0, excess <= 0, excess == 0, excess != 0, excess >= 0, excess > 0];
+        beyond = holds[uint8(t.comparison)];
+        back = !beyond && uint256((excess < 0 ? -excess : excess) / unit) >= t.hysteresis;
+    }
+
+    function _isWithinGap(IThings.Trigger storage t, uint64 firstMs, uint64 secondMs) private view returns (bool) {
+        return t.interval == 0 || _difference(firstMs, secondMs) <= t.interval * 1000;
+    }
+
+    function _isTimed(IThings.TriggerKind kind) internal pure returns (bool) {
+        return kind == IThings.TriggerKind.AtTime || kind == IThings.TriggerKind.Every;
+    }
+
+    function _isPair(IThings.TriggerKind kind) internal pure returns (bool) {
+        return kind == IThings.TriggerKind.Colocated || kind == IThings.TriggerKind.Encountered;
+    }
+
+    function _isNumeric(IThings.TriggerKind kind) private pure returns (bool) {
+        return kind == IThings.TriggerKind.Threshold || kind == IThings.TriggerKind.Sustained || kind == IThings.TriggerKind.Exposure;
+    }
+
+    function _isSpatial(IThings.TriggerKind kind) private pure returns (bool) {
+        return kind == IThings.TriggerKind.Geofence || kind == IThings.TriggerKind.Colocated;
+    }
+
+    function _difference(uint64 a, uint64 b) private pure returns (uint64) {
+        return a > b ? a - b : b - a;
+    }
+
+    function _meters(uint256 meters) private pure returns (int256) {
+        return int256(meters) * MockGeodesy.METER;
+    }
+
+    function _require(bool holds, IThings.TriggerFault fault) internal pure {
+        if (!holds) revert IThings.InvalidTrigger(fault);
+    }
+
+    function _limit(uint256 value, IPrecompile.Limit limit, uint256 maximum) private pure {
+        if (value > maximum) revert IPrecompile.LimitExceeded(limit, maximum);
+    }
+}

@@ -1,0 +1,214 @@
+//! Tracks each tenant's use of its gas budget and of its share of the attempts.
+//!
+//! A pending transaction reserves its gas limit, and an included one is charged the gas that it used. A tenant may
+//! send while it has any budget left, so its last transaction can exceed the budget. The excess counts toward the
+//! following periods.
+use super::status::TenantStatus;
+use crate::{Tenant, Tenants, tenant::TenantLimits};
+use alloy_primitives::B256;
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The gas that is set aside for a pending transaction.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reservation {
+    pub(crate) tenant: Tenant,
+    pub(crate) gas: u64,
+}
+
+/// A slot for one attempt, which is freed on drop.
+#[derive(Debug)]
+pub(crate) struct AttemptPermit {
+    _attempt: OwnedSemaphorePermit,
+    _retry: Option<OwnedSemaphorePermit>,
+}
+
+#[derive(Debug)]
+struct TenantUsage {
+    limits: TenantLimits,
+    period_start: Instant,
+    spent: u64,
+    reserved: u64,
+    attempts: Arc<Semaphore>,
+    /// The slots for retries, which are half of those for attempts.
+    retries: Arc<Semaphore>,
+}
+
+impl TenantUsage {
+    fn has_budget(&self) -> bool {
+        self.limits.gas.is_none_or(|gas| self.spent.saturating_add(self.reserved) < gas)
+    }
+
+    /// Returns the reason why the tenant is held back until a later period, if it is.
+    fn problem(&self, tenant: Tenant) -> Option<String> {
+        let gas = self.limits.gas.filter(|gas| self.spent >= *gas)?;
+        Some(format!(
+            "tenant {tenant} has used its budget of {gas} gas per {} s, so its requests and messages wait; the \
+             operator can raise gas in its [[tenant]] section",
+            self.limits.period.as_secs()
+        ))
+    }
+}
+
+/// The usage of all tenants. An unknown tenant has no budget and no slots.
+#[derive(Debug)]
+pub(crate) struct Usage {
+    tenants: BTreeMap<Tenant, TenantUsage>,
+    /// The reservations by transaction hash.
+    pending: BTreeMap<B256, Reservation>,
+}
+
+impl Usage {
+    pub(crate) fn new(tenants: &Tenants, now: Instant) -> Self {
+        let usage = |limits: TenantLimits| TenantUsage {
+            limits,
+            period_start: now,
+            spent: 0,
+            reserved: 0,
+            attempts: Arc::new(Semaphore::new(limits.attempts)),
+            retries: Arc::new(Semaphore::new(limits.attempts.div_ceil(2))),
+        };
+        let tenants = tenants.limits().iter().map(|(tenant, limits)| (*tenant, usage(*limits))).collect();
+        Self { tenants, pending: BTreeMap::new() }
+    }
+
+    /// Credits each tenant with the budgets of the periods that have started. Unused gas does not accumulate.
+    pub(crate) fn renew(&mut self, now: Instant) {
+        for usage in self.tenants.values_mut() {
+            while let Some(end) = usage.period_start.checked_add(usage.limits.period).filter(|end| *end <= now) {
+                usage.period_start = end;
+                usage.spent = usage.spent.saturating_sub(usage.limits.gas.unwrap_or(u64::MAX));
+            }
+        }
+    }
+
+    /// Returns whether the gateway may send a transaction for a tenant.
+    pub(crate) fn has_budget(&self, tenant: Tenant) -> bool {
+        self.tenants.get(&tenant).is_some_and(TenantUsage::has_budget)
+    }
+
+    /// Returns the reason why a tenant is held back until a later period, if it is.
+    pub(crate) fn problem(&self, tenant: Tenant) -> Option<String> {
+        self.tenants.get(&tenant)?.problem(tenant)
+    }
+
+    /// Returns whether a tenant may start the attempt with this number. It needs a budget, because the result could
+    /// not be reported otherwise.
+    pub(crate) fn may_attempt(&self, tenant: Tenant, attempt: u32) -> bool {
+        self.tenants.get(&tenant).is_some_and(|usage| {
+            let has_retry_slot = attempt <= 1 || usage.retries.available_permits() > 0;
+            usage.has_budget() && usage.attempts.available_permits() > 0 && has_retry_slot
+        })
+    }
+
+    /// Takes a slot for the attempt with this number, if one is free.
+    pub(crate) fn start_attempt(&self, tenant: Tenant, attempt: u32) -> Option<AttemptPermit> {
+        let usage = self.tenants.get(&tenant)?;
+        let retry = (attempt > 1).then(|| usage.retries.clone().try_acquire_owned()).transpose().ok()?;
+        Some(AttemptPermit { _attempt: usage.attempts.clone().try_acquire_owned().ok()?, _retry: retry })
+    }
+
+    /// Reserves the gas limit of a transaction that was sent.
+    pub(crate) fn reserve(&mut self, hash: B256, reservation: Reservation) {
+        if let Some(usage) = self.tenants.get_mut(&reservation.tenant)
+            && self.pending.insert(hash, reservation).is_none()
+        {
+            usage.reserved = usage.reserved.saturating_add(reservation.gas);
+        }
+    }
+
+    /// Returns the hashes of the transactions that have a reservation.
+    pub(crate) fn pending(&self) -> Vec<B256> {
+        self.pending.keys().copied().collect()
+    }
+
+    /// Replaces a reservation with the gas that was used. If that is unknown, the whole gas limit is charged.
+    pub(crate) fn settle(&mut self, hash: B256, gas_used: Option<u64>) {
+        let Some(Reservation { tenant, gas }) = self.pending.remove(&hash) else { return };
+        let Some(usage) = self.tenants.get_mut(&tenant) else { return };
+        let was_exhausted = usage.problem(tenant).is_some();
+        usage.reserved = usage.reserved.saturating_sub(gas);
+        usage.spent = usage.spent.saturating_add(gas_used.unwrap_or(gas));
+        if !was_exhausted && usage.problem(tenant).is_some() {
+            tracing::warn!(%tenant, gas = usage.spent, "tenant has used its gas budget; holding back its work");
+        }
+    }
+
+    /// Returns the status of each tenant, without its subscriptions and messages.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = (Tenant, TenantStatus)> {
+        self.tenants.iter().map(|(tenant, usage)| {
+            let status = TenantStatus {
+                account: match tenant {
+                    Tenant::Account(account) => Some(*account),
+                    Tenant::Anyone => None,
+                },
+                gas_used: usage.spent,
+                gas_budget: usage.limits.gas,
+                period_seconds: usage.limits.period.as_secs(),
+                attempts: usage.limits.attempts.saturating_sub(usage.attempts.available_permits()),
+                attempts_max: usage.limits.attempts,
+                subscriptions_max: usage.limits.subscriptions,
+                messages_max: usage.limits.messages,
+                problem: usage.problem(*tenant).unwrap_or_default(),
+                ..TenantStatus::default()
+            };
+            (*tenant, status)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{GatewayConfig, service::limits::BUDGET_PERIOD};
+    use alloy_primitives::Address;
+    use std::time::Duration;
+
+    const LIMITED: Tenant = Tenant::Account(Address::repeat_byte(1));
+
+    fn usage(now: Instant) -> Usage {
+        let mut config =
+            GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 100\nattempts = 4"));
+        config.allow_url("mqtt://localhost", &[LIMITED, Tenant::Anyone]).unwrap();
+        Usage::new(&Tenants::new(&config).unwrap(), now)
+    }
+
+    #[test]
+    fn reserves_gas_limit_and_charges_gas_used() {
+        let (mut usage, [first, second]) = (usage(Instant::now()), [1, 2].map(B256::repeat_byte));
+        usage.reserve(first, Reservation { tenant: LIMITED, gas: 100 });
+        assert_eq!((usage.has_budget(LIMITED), usage.problem(LIMITED)), (false, None));
+        usage.settle(first, Some(99));
+        assert!(usage.has_budget(LIMITED));
+        usage.reserve(second, Reservation { tenant: LIMITED, gas: 1 });
+        usage.settle(second, None);
+        assert!(!usage.has_budget(LIMITED) && !usage.may_attempt(LIMITED, 1));
+        assert!(usage.problem(LIMITED).unwrap().contains(&LIMITED.to_string()));
+        assert!(usage.may_attempt(Tenant::Anyone, 1) && !usage.has_budget(Tenant::Account(Address::ZERO)));
+    }
+
+    #[test]
+    fn carries_excess_but_not_savings_into_later_periods() {
+        let start = Instant::now();
+        let mut usage = usage(start);
+        usage.renew(start + 10 * BUDGET_PERIOD);
+        usage.reserve(B256::ZERO, Reservation { tenant: LIMITED, gas: 250 });
+        usage.settle(B256::ZERO, None);
+        usage.renew(start + 12 * BUDGET_PERIOD - Duration::from_nanos(1));
+        assert!(!usage.has_budget(LIMITED));
+        usage.renew(start + 12 * BUDGET_PERIOD);
+        assert!(usage.has_budget(LIMITED));
+    }
+
+    #[test]
+    fn limits_attempts_and_retries_per_tenant() {
+        let usage = usage(Instant::now());
+        let mut permits: Vec<_> = std::iter::from_fn(|| usage.start_attempt(LIMITED, 2)).collect();
+        assert_eq!((permits.len(), usage.may_attempt(LIMITED, 2), usage.may_attempt(LIMITED, 1)), (2, false, true));
+        permits.extend(std::iter::from_fn(|| usage.start_attempt(LIMITED, 1)));
+        assert_eq!((permits.len(), usage.may_attempt(LIMITED, 1)), (4, false));
+        assert!(usage.may_attempt(Tenant::Anyone, 2));
+        permits.pop();
+        assert!(usage.may_attempt(LIMITED, 1));
+    }
+}

@@ -1,0 +1,212 @@
+//! Tenants: the accounts that a gateway serves, what each of them may do, and their shares of the gateway.
+//!
+//! ```text
+//!  thing ──► owner ──► named in the configuration, and not a transferred thing? ── yes ──► that account's tenant
+//!                                    └ no ──► does an allow rule name "*"? ── yes ──► the shared tenant "*"
+//!                                                        └ no ──► not served: no connection, no transaction
+//! ```
+mod directory;
+#[cfg(test)]
+mod tests;
+
+pub use directory::Tenants;
+pub(crate) use directory::{RawTenant, TenantLimits};
+
+use crate::{DescriptionOrigin, Failure, GatewayError, Operation};
+use alloy_primitives::Address;
+use serde::Deserialize;
+use std::{fmt, str::FromStr};
+
+/// A party with its own access, gas budget and share of the gateway.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+pub enum Tenant {
+    /// An account that the configuration names.
+    Account(Address),
+    /// All other accounts, written `*`. They share one budget, because anyone can create more accounts.
+    #[default]
+    Anyone,
+}
+
+impl FromStr for Tenant {
+    type Err = GatewayError;
+
+    fn from_str(text: &str) -> Result<Self, GatewayError> {
+        if text == "*" {
+            return Ok(Self::Anyone);
+        }
+        text.parse().map(Self::Account).map_err(|_| GatewayError::Field {
+            field: "tenants".to_owned(),
+            value: text.to_owned(),
+            problem: "expected the address of an account, or * for anyone",
+        })
+    }
+}
+
+impl TryFrom<String> for Tenant {
+    type Error = GatewayError;
+
+    fn try_from(text: String) -> Result<Self, GatewayError> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for Tenant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Account(account) => account.fmt(f),
+            Self::Anyone => f.write_str("*"),
+        }
+    }
+}
+
+/// The owner on whose behalf the gateway acts, and the tenant whose access applies. [`Tenants`] creates it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Principal {
+    pub(crate) owner: Address,
+    pub(crate) tenant: Tenant,
+    /// Whether the owner is a tenant whose access is withheld, because it may not have consented to own the thing.
+    is_withheld: bool,
+}
+
+/// An operation that a section of the configuration can allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Permission {
+    Read,
+    Write,
+    Invoke,
+    Subscribe,
+}
+
+impl Permission {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Invoke => "invoke",
+            Self::Subscribe => "subscribe",
+        }
+    }
+}
+
+impl From<Operation> for Permission {
+    fn from(operation: Operation) -> Self {
+        match operation {
+            Operation::ReadProperty => Self::Read,
+            Operation::WriteProperty => Self::Write,
+            Operation::InvokeAction => Self::Invoke,
+            Operation::ObserveProperty | Operation::SubscribeEvent => Self::Subscribe,
+        }
+    }
+}
+
+/// The tenants and operations that an allow rule, a credential or a key file serves.
+#[derive(Debug, Clone)]
+pub(crate) struct Audience {
+    pub(crate) tenants: Vec<Tenant>,
+    operations: Vec<Permission>,
+}
+
+impl Audience {
+    /// Creates an audience that may perform every operation.
+    pub(crate) fn all_operations(tenants: &[Tenant]) -> Self {
+        let operations = vec![Permission::Read, Permission::Write, Permission::Invoke, Permission::Subscribe];
+        Self { tenants: tenants.to_vec(), operations }
+    }
+
+    /// Validates the audience of the section called `section`, such as `allow[2]`.
+    ///
+    /// # Errors
+    /// Returns [`GatewayError::Field`] if the section would serve nobody.
+    pub(crate) fn new(section: &str, tenants: Vec<Tenant>, operations: Vec<Permission>) -> Result<Self, GatewayError> {
+        let empty = |part: &str, problem| {
+            Err(GatewayError::Field { field: format!("{section}.{part}"), value: "[]".to_owned(), problem })
+        };
+        if tenants.is_empty() {
+            return empty("tenants", "the section serves nobody; list the accounts whose things may use it");
+        }
+        if operations.is_empty() {
+            return empty("operations", "the section allows nothing; list some of read, write, invoke and subscribe");
+        }
+        Ok(Self { tenants, operations })
+    }
+
+    /// Validates the audience of a section that holds a secret.
+    ///
+    /// # Errors
+    /// Returns [`GatewayError::Field`] if the section would serve nobody or anyone.
+    pub(crate) fn of_secret(
+        section: &str,
+        tenants: Vec<Tenant>,
+        operations: Vec<Permission>,
+    ) -> Result<Self, GatewayError> {
+        if tenants.contains(&Tenant::Anyone) {
+            return Err(GatewayError::Field {
+                field: format!("{section}.tenants"),
+                value: Tenant::Anyone.to_string(),
+                problem: "a secret cannot serve anyone; list the accounts whose things may use it",
+            });
+        }
+        Self::new(section, tenants, operations)
+    }
+
+    /// Returns whether the audience includes the scope's tenant and operations.
+    pub(crate) fn serves(&self, scope: Scope) -> bool {
+        let has_tenant = match scope.origin {
+            Some(DescriptionOrigin::Operator) => true,
+            Some(DescriptionOrigin::Owner(principal)) => self.tenants.contains(&principal.tenant),
+            None => false,
+        };
+        (has_tenant || self.tenants.contains(&Tenant::Anyone))
+            && self.operations.contains(&scope.operation)
+            && self.operations.contains(&scope.effect)
+    }
+}
+
+/// The party and operation for which the gateway is acting. Every rule and credential is matched against it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Scope {
+    origin: Option<DescriptionOrigin>,
+    operation: Permission,
+    /// The operation that the device will see. It differs if the form overrides the request method.
+    effect: Permission,
+}
+
+impl Scope {
+    pub(crate) fn new(origin: Option<DescriptionOrigin>, operation: Operation) -> Self {
+        Self { origin, operation: operation.into(), effect: operation.into() }
+    }
+
+    /// Returns the scope for an HTTP or CoAP method that a form specifies. Without this, a "read" with the method
+    /// `POST` would command a device under a read-only rule.
+    pub(crate) fn with_method(self, method: Option<&str>) -> Self {
+        let effect = match method {
+            None => self.operation,
+            Some("GET") if self.operation == Permission::Subscribe => Permission::Subscribe,
+            Some("GET") => Permission::Read,
+            Some("POST") => Permission::Invoke,
+            Some(_) => Permission::Write,
+        };
+        Self { effect, ..self }
+    }
+
+    /// Returns a `NotAllowed` failure that completes `problem` with the owner and the fix. `section` is the kind of
+    /// section that is missing, such as `[[allow]]`.
+    pub(crate) fn denied(self, problem: impl fmt::Display, section: &str) -> Failure {
+        let operations = match self.effect == self.operation {
+            true => format!("\"{}\"", self.operation.name()),
+            false => format!("\"{}\" and \"{}\"", self.operation.name(), self.effect.name()),
+        };
+        Failure::not_allowed(match self.origin {
+            Some(DescriptionOrigin::Owner(Principal { owner, is_withheld: true, .. })) => {
+                format!("{problem} for anyone, and {}", directory::withheld(owner))
+            }
+            Some(DescriptionOrigin::Owner(Principal { owner, .. })) => format!(
+                "{problem} for owner {owner}; the operator must list this account and {operations} in a matching \
+                 {section} section"
+            ),
+            _ => format!("{problem}; list {operations} in a matching {section} section"),
+        })
+    }
+}

@@ -1,0 +1,64 @@
+use super::*;
+use crate::{
+    GatewayConfig,
+    service::limits::{ATTEMPTS_RUNNING_MAX, BUDGET_GAS, MAILBOX_MAX, SUBSCRIPTIONS_MAX, TENANTS_MAX},
+};
+use alloy_primitives::B256;
+
+const A: Address = Address::repeat_byte(0xa);
+const B: Address = Address::repeat_byte(0xb);
+
+/// Returns the tenants of a configuration that consists of `sections` and one URL for `named`.
+fn tenants(named: &[Tenant], sections: &str) -> Result<Tenants, String> {
+    let mut config = GatewayConfig::from_text(sections);
+    config.allow_url("mqtt://localhost", named).map_err(|error| error.to_string())?;
+    Tenants::new(&config).map_err(|error| error.to_string())
+}
+
+#[test]
+fn divides_what_explicit_shares_leave_equally() {
+    let named = [Tenant::Account(A), Tenant::Account(B), Tenant::Anyone];
+    let section = format!("[[tenant]]\naccount = '{A}'\ngas = 7\nperiod_seconds = 86400\nsubscriptions = 24");
+    let tenants = tenants(&named, &section).unwrap();
+    let [first, second, anyone] = named.map(|tenant| tenants.limits()[&tenant]);
+    assert_eq!((first.gas, first.period.as_secs(), first.subscriptions), (Some(7), 86_400, 24));
+    assert_eq!((second.gas, second.subscriptions), (Some(BUDGET_GAS), (SUBSCRIPTIONS_MAX - 24) / 2));
+    assert_eq!((first.attempts, first.messages), (ATTEMPTS_RUNNING_MAX / 3, MAILBOX_MAX / 3));
+    assert_eq!(anyone, second);
+}
+
+#[test]
+fn enforces_limits_of_tenant_sections() {
+    let named = [Tenant::Account(A), Tenant::Account(B)];
+    let with = |line: &str| tenants(&named, &format!("[[tenant]]\naccount = '{A}'\n{line}"));
+    with(&format!("subscriptions = {}\nattempts = {}", SUBSCRIPTIONS_MAX - 1, ATTEMPTS_RUNNING_MAX - 1)).unwrap();
+    for (line, field) in [
+        (format!("subscriptions = {SUBSCRIPTIONS_MAX}"), "tenant.subscriptions"),
+        (format!("attempts = {ATTEMPTS_RUNNING_MAX}"), "tenant.attempts"),
+        ("gas = 0".to_owned(), "tenant[0].gas"),
+        ("period_seconds = 0".to_owned(), "tenant[0].period_seconds"),
+        ("period_seconds = 86401".to_owned(), "tenant[0].period_seconds"),
+        (format!("[[tenant]]\naccount = '{A}'"), "tenant[1].account"),
+        ("[[tenant]]\naccount = '*'".to_owned(), "tenant[1].account"),
+    ] {
+        assert!(with(&line).unwrap_err().starts_with(field), "{line}");
+    }
+    let many: Vec<_> =
+        (0..=TENANTS_MAX).map(|n| Tenant::Account(Address::left_padding_from(&n.to_be_bytes()))).collect();
+    assert!(tenants(&many[1..], "").unwrap().limits().values().all(|limits| limits.attempts == 1));
+    assert!(tenants(&many, "").unwrap_err().contains("at most 256"));
+}
+
+#[test]
+fn serves_other_accounts_and_transferred_things_only_as_anyone() {
+    let (accepted, pushed) = (B256::repeat_byte(1), B256::repeat_byte(2));
+    let section = format!("[[tenant]]\naccount = '{A}'\naccepts = ['{accepted}']");
+    let closed = tenants(&[Tenant::Account(A)], &section).unwrap();
+    assert_eq!(closed.principal(A).unwrap().tenant, Tenant::Account(A));
+    assert_eq!(closed.principal_of_transferred(A, accepted).unwrap().tenant, Tenant::Account(A));
+    assert!(closed.principal(B).unwrap_err().reason.contains(&B.to_string()));
+    assert!(closed.principal_of_transferred(A, pushed).unwrap_err().reason.contains("register it again"));
+    let open = tenants(&[Tenant::Account(A), Tenant::Anyone], &section).unwrap();
+    assert_eq!(open.principal(B).unwrap().tenant, Tenant::Anyone);
+    assert_eq!(open.principal_of_transferred(A, pushed).unwrap().tenant, Tenant::Anyone);
+}

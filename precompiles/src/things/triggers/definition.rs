@@ -1,0 +1,118 @@
+//! Validates the configuration of a trigger, and decides which readings it matches.
+use super::{
+    cost,
+    kinds::{Area, Period, Reading},
+    to_ms,
+};
+use crate::{
+    error::limit_exceeded,
+    things::{
+        CALLBACK_OVERHEAD_GAS_WORST,
+        IThings::{self, Trigger, TriggerFault, TriggerKind},
+        Result, custom,
+    },
+};
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::{
+    CALLBACK_GAS_MAX, EXPOSURE_SLOTS_MAX, PENDING_FIRINGS_DEFAULT, PENDING_FIRINGS_MAX, POLYGON_VERTICES_MAX,
+    RADIUS_METERS_MAX, SUSTAINED_READINGS_MAX, TRIGGER_SECONDS_MAX,
+};
+use pervade_contracts::IPrecompile::Limit;
+use pervade_semantics::ValueKind;
+
+/// The number of calls that the deposit pays for: a `Suspended` and an `Ended` notice.
+pub(super) const DEPOSIT_CALLS: u64 = 2;
+
+/// Checks a configuration, apart from the things that it names.
+pub(super) fn check(config: &Trigger) -> Result<()> {
+    use TriggerKind::{Colocated, Encountered, Every, Exposure, Geofence, Silence, Sustained, Threshold};
+    let is = |kinds: &[TriggerKind]| kinds.contains(&config.kind);
+    let hysteresis_meters = if is(&[Colocated, Geofence]) { config.hysteresis.saturating_to() } else { 0 };
+    let slots = if is(&[Exposure]) { Period(config).slots_in(0..u64::MAX).end } else { 0 };
+    let limits: [(Limit, u64, u64); 7] = [
+        (Limit::CallbackGas, config.actionGas.into(), CALLBACK_GAS_MAX.into()),
+        (Limit::PendingFirings, config.maxPending.into(), PENDING_FIRINGS_MAX.into()),
+        (Limit::MinReadings, config.minReadings.into(), SUSTAINED_READINGS_MAX.into()),
+        (Limit::RadiusMeters, config.radiusMeters.into(), RADIUS_METERS_MAX.into()),
+        (Limit::RadiusMeters, hysteresis_meters, RADIUS_METERS_MAX.into()),
+        (Limit::PolygonVertices, config.area.len() as u64, POLYGON_VERTICES_MAX),
+        (Limit::ExposureSlots, slots, EXPOSURE_SLOTS_MAX),
+    ];
+    if let Some((limit, _, maximum)) = limits.into_iter().find(|(_, value, maximum)| value > maximum) {
+        return Err(limit_exceeded(limit, maximum));
+    }
+    let times = [config.startTime, config.endTime, config.duration, config.interval];
+    let has_whole_slots = config.endTime.saturating_sub(config.startTime).is_multiple_of(config.interval);
+    let faults = [
+        (TriggerFault::MissingAction, config.actionGas == 0 || config.action.is_zero()),
+        (TriggerFault::TimeOutOfRange, times.iter().any(|seconds| *seconds > TRIGGER_SECONDS_MAX)),
+        (TriggerFault::MissingInterval, is(&[Every, Exposure]) && config.interval == 0),
+        (TriggerFault::SameThing, is(&[Colocated, Encountered]) && config.thing == config.otherThing),
+        (TriggerFault::MissingProperty, is(&[Threshold, Sustained, Exposure]) && config.property.is_zero()),
+        (TriggerFault::HysteresisTooLarge, config.hysteresis.bit(255)),
+        (TriggerFault::MissingDuration, is(&[Silence]) && config.duration == 0),
+        (TriggerFault::MissingDuration, is(&[Sustained]) && config.duration == 0 && config.minReadings == 0),
+        (TriggerFault::InvalidPeriod, config.endTime != 0 && config.endTime <= config.startTime),
+        (TriggerFault::InvalidPeriod, is(&[Exposure]) && (config.endTime == 0 || !has_whole_slots)),
+        (TriggerFault::InvalidArea, is(&[Geofence]) && Area::of(config).is_none()),
+    ];
+    match faults.into_iter().find(|(_, applies)| *applies) {
+        Some((fault, _)) => Err(custom(&IThings::InvalidTrigger { fault })),
+        None => Ok(()),
+    }
+}
+
+/// Returns the things or the fleet that a trigger watches.
+pub(super) fn things(config: &Trigger) -> Vec<B256> {
+    match config.kind {
+        TriggerKind::AtTime | TriggerKind::Every => Vec::new(),
+        TriggerKind::Colocated | TriggerKind::Encountered => vec![config.thing, config.otherThing],
+        _ => vec![config.thing],
+    }
+}
+
+/// Returns the maximum gas of a system transaction that calls the action.
+pub(super) fn call_gas(config: &Trigger) -> u64 {
+    CALLBACK_OVERHEAD_GAS_WORST.saturating_add(config.actionGas.into())
+}
+
+/// Returns the wei that the deposit reserves for a number of calls.
+pub(super) fn deposit(config: &Trigger, calls: u64) -> U256 {
+    cost(call_gas(config).saturating_mul(calls), config.maxFeePerGas)
+}
+
+/// Returns the number of entries at which the queue is full.
+pub(super) fn capacity(config: &Trigger) -> u64 {
+    match (config.kind, config.maxPending) {
+        // A time trigger has at most one firing in its queue, which must not be lost to notices.
+        (TriggerKind::AtTime | TriggerKind::Every, _) => u64::MAX,
+        (_, 0) => PENDING_FIRINGS_DEFAULT.into(),
+        (_, entries) => entries.into(),
+    }
+}
+
+/// Returns whether the trigger evaluates each message as one reading, instead of the readings in it.
+pub(super) fn matches_messages(config: &Trigger) -> bool {
+    matches!(config.kind, TriggerKind::Published | TriggerKind::Silence) && config.property.is_zero()
+}
+
+/// Returns whether a reading has the trigger's subject, property, type and period.
+pub(super) fn matches(config: &Trigger, reading: &Reading) -> bool {
+    let has_type = match config.kind {
+        TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Exposure => {
+            matches!(reading.kind, ValueKind::Number | ValueKind::Bool)
+        }
+        TriggerKind::Geofence | TriggerKind::Colocated => reading.kind == ValueKind::Position,
+        _ => true,
+    };
+    has_type
+        && passes(config.subject, reading.subject)
+        && passes(config.property, reading.property)
+        && reading.time_ms >= to_ms(config.startTime)
+        && (config.endTime == 0 || reading.time_ms < to_ms(config.endTime))
+}
+
+/// Returns whether a value passes a filter. Zero passes every value.
+pub(super) fn passes(filter: B256, value: B256) -> bool {
+    filter.is_zero() || filter == value
+}

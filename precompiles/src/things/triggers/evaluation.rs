@@ -1,0 +1,278 @@
+//! Evaluates the messages of one call for all of their triggers, within a gas budget and at the owners' expense.
+//!
+//! Evaluation is the last thing that a call does. If the transaction called the precompile directly, nothing can revert
+//! it afterward, so it runs on a meter of its own and the sender's gas is not affected. Triggers skip messages when that
+//! budget runs out, so it is only for senders that [`Inbox::may_share_budget`] accepts. Any other caller advances the
+//! gas, and its call either evaluates everything or fails.
+//!
+//! Triggers are independent of each other, so each one works through its own messages. The trigger that has used the
+//! least gas takes the next step, which shares the budget max-min fairly.
+use super::{
+    cost, definition,
+    inbox::{Inbox, Message},
+    kinds::Reading,
+    list::TriggerList,
+    record::Trigger,
+    step,
+};
+use crate::{
+    Access, Frame, PrecompileError,
+    things::{
+        IThings::{self, SuspensionReason},
+        Result, balances,
+    },
+};
+use alloy_primitives::{Address, Bytes, Log, U256};
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_chainspec::params::{EVALUATION_BALANCE_GAS, EVALUATION_GAS_MAX, THINGS_ADDRESS};
+use std::collections::{BTreeMap, btree_map::Entry};
+
+/// The gas for selecting a trigger and saving it after a step.
+const STEP_GAS: u64 = 250;
+/// The gas for matching one reading against a trigger's filters.
+const MATCH_GAS: u64 = 10;
+/// An upper bound on the gas of one step. The most expensive one sets a timer, queues four entries and ends a trigger.
+const STEP_GAS_MAX: u64 = 1_000_000;
+/// An upper bound on the gas for loading a trigger, including all that is reserved for it and its owner.
+const LOAD_GAS_MAX: u64 = 42_000;
+/// The flat gas per trigger for its part of loading the list.
+const LIST_GAS: u64 = 2_500;
+/// The gas that is set aside for recording and logging the messages that a trigger had to skip.
+const SKIP_GAS: u64 = 5_000;
+/// The flat gas per owner for debiting its balance, paying the beneficiary and emitting the log.
+const SETTLEMENT_GAS: u64 = 14_000;
+
+/// Executes an ABI function that accepts messages, and then evaluates their triggers.
+pub(in crate::things) fn dispatch<C: SolCall>(
+    frame: &mut Frame<'_>,
+    function: fn(&mut Frame<'_>, C, &mut Inbox) -> Result<C::Return>,
+) -> Result<Bytes> {
+    let mut inbox = Inbox::default();
+    let output = frame.dispatch(Access::Write, |frame, call| function(frame, call, &mut inbox))?;
+    if !inbox.is_empty() {
+        let mut evaluation = Evaluation::start(frame, &inbox)?;
+        let jobs = evaluation.load(frame, &inbox)?;
+        evaluation.run(frame, jobs)?;
+        evaluation.settle(frame)?;
+    }
+    Ok(output)
+}
+
+/// Returns the gas that a transaction with these logs used to evaluate triggers, in addition to its sender's gas.
+pub fn evaluation_gas(logs: &[Log]) -> u64 {
+    // Only the transaction's own call of the precompile emits this log, and only as its last action.
+    let is_match = |log: &&Log| {
+        log.address == THINGS_ADDRESS && log.topics().first() == Some(&IThings::TriggersEvaluated::SIGNATURE_HASH)
+    };
+    let event = logs.last().filter(is_match).and_then(|log| IThings::TriggersEvaluated::decode_log_data(log).ok());
+    event.map_or(0, |event| event.gas.saturating_to())
+}
+
+/// The gas accounting of one evaluation.
+struct Evaluation {
+    /// Whether the evaluation runs on its own meter. Otherwise the caller advances the gas.
+    is_detached: bool,
+    gas_at_start: u64,
+    /// The gas that is set aside for the work after the last step.
+    reserved: u64,
+    bills: BTreeMap<Address, Bill>,
+}
+
+/// The gas that one owner's triggers have used.
+struct Bill {
+    /// The owner's free balance in wei before the evaluation.
+    balance: U256,
+    gas: u64,
+}
+
+/// One trigger with the messages that it has yet to evaluate.
+struct Job<'a> {
+    trigger: Trigger,
+    /// The messages that have not been started, keyed by their position in the call.
+    messages: BTreeMap<usize, &'a Message>,
+    /// The message that is being evaluated, with its remaining readings. The first of them matches.
+    current: Option<(&'a Message, &'a [Reading])>,
+    is_caught_up: bool,
+    /// The gas of the steps so far.
+    gas: u64,
+}
+
+impl Evaluation {
+    fn start(frame: &mut Frame<'_>, inbox: &Inbox) -> Result<Self> {
+        let mut is_detached = frame.detach_gas();
+        let mut gas_at_start = frame.gas_left();
+        // The check runs on the separate meter, so that triggers add nothing to a gateway's gas.
+        if is_detached && !inbox.may_share_budget(frame)? {
+            frame.attach_gas()?;
+            (is_detached, gas_at_start) = (false, frame.gas_left());
+        }
+        Ok(Self { is_detached, gas_at_start, reserved: 0, bills: BTreeMap::new() })
+    }
+
+    /// Logs that messages are skipped for lack of budget, or fails the call if the caller advances the gas.
+    fn skip(&self, frame: &mut Frame<'_>, event: &IThings::MessagesSkipped) -> Result<()> {
+        if self.is_detached { frame.emit(THINGS_ADDRESS, event) } else { Err(PrecompileError::OutOfGas) }
+    }
+
+    fn gas_used(&self, frame: &Frame<'_>) -> u64 {
+        self.gas_at_start.saturating_sub(frame.gas_left())
+    }
+
+    /// Returns whether `gas` more would stay within `budget`.
+    fn fits(&self, frame: &Frame<'_>, gas: u64, budget: u64) -> bool {
+        self.gas_used(frame).saturating_add(self.reserved).saturating_add(gas) <= budget
+    }
+
+    /// Loads the active triggers. At most half of the budget goes into this, and the remaining lists are skipped.
+    fn load<'a>(&mut self, frame: &mut Frame<'_>, inbox: &'a Inbox) -> Result<Vec<Job<'a>>> {
+        let mut jobs = BTreeMap::<U256, Job<'a>>::new();
+        for (watched, messages) in inbox.by_list() {
+            let (mut list, count) = (TriggerList::load(frame, watched)?, messages.len() as u64);
+            if list.has_suspended() {
+                list.messages = list.messages.saturating_add(count);
+            }
+            if self.fits(frame, list.active_count().saturating_mul(LOAD_GAS_MAX), EVALUATION_GAS_MAX / 2) {
+                let before = frame.gas_left();
+                let members = list.active_members(frame)?;
+                let member_gas = before.saturating_sub(frame.gas_left()).checked_div(list.active_count());
+                for member in members {
+                    let job = match jobs.entry(member.id) {
+                        Entry::Occupied(entry) => entry.into_mut(),
+                        Entry::Vacant(entry) => entry.insert(self.load_job(frame, member.id)?),
+                    };
+                    job.messages.extend(&messages);
+                    self.reserved = self.reserved.saturating_add(LIST_GAS);
+                    self.bill(member.owner, LIST_GAS.saturating_add(member_gas.unwrap_or_default()));
+                }
+            } else {
+                let event = IThings::MessagesSkipped { thing: watched.name, triggerId: U256::ZERO, messages: count };
+                self.skip(frame, &event)?;
+                list.skipped = list.skipped.saturating_add(count);
+            }
+            list.save(frame)?;
+        }
+        Ok(jobs.into_values().collect())
+    }
+
+    fn load_job<'a>(&mut self, frame: &mut Frame<'_>, id: U256) -> Result<Job<'a>> {
+        let before = frame.gas_left();
+        let trigger = Trigger::load(frame, id)?;
+        if let Entry::Vacant(entry) = self.bills.entry(trigger.owner) {
+            entry.insert(Bill { balance: balances::load(frame, trigger.owner)?.0, gas: SETTLEMENT_GAS });
+            self.reserved = self.reserved.saturating_add(SETTLEMENT_GAS);
+        }
+        self.reserved = self.reserved.saturating_add(SKIP_GAS);
+        self.bill(trigger.owner, before.saturating_sub(frame.gas_left()));
+        Ok(Job { trigger, messages: BTreeMap::new(), current: None, is_caught_up: false, gas: 0 })
+    }
+
+    fn bill(&mut self, owner: Address, gas: u64) {
+        if let Some(bill) = self.bills.get_mut(&owner) {
+            bill.gas = bill.gas.saturating_add(gas);
+        }
+    }
+
+    fn can_pay(&self, frame: &Frame<'_>, owner: Address) -> bool {
+        let needed = |bill: &Bill| cost(bill.gas.saturating_add(EVALUATION_BALANCE_GAS), frame.call().base_fee);
+        self.bills.get(&owner).is_some_and(|bill| bill.balance >= needed(bill))
+    }
+
+    fn run(&mut self, frame: &mut Frame<'_>, jobs: Vec<Job<'_>>) -> Result<()> {
+        let mut waiting: BTreeMap<_, _> = jobs.into_iter().map(|job| (job.priority(), Box::new(job))).collect();
+        while let Some((_, mut job)) = waiting.pop_first() {
+            let before = frame.gas_left();
+            let has_budget = self.fits(frame, STEP_GAS_MAX, EVALUATION_GAS_MAX);
+            if has_budget {
+                let can_pay = self.can_pay(frame, job.trigger.owner);
+                job.step(frame, can_pay)?;
+            } else {
+                let (thing, messages) = (job.trigger.config.thing, job.messages_left());
+                self.skip(frame, &IThings::MessagesSkipped { thing, triggerId: job.trigger.id, messages })?;
+                job.trigger.marks.skipped = job.trigger.marks.skipped.saturating_add(messages);
+            }
+            job.trigger.commit(frame)?;
+            let gas = before.saturating_sub(frame.gas_left());
+            job.gas = job.gas.saturating_add(gas);
+            self.bill(job.trigger.owner, gas);
+            if has_budget && job.trigger.is_active() && job.messages_left() > 0 {
+                waiting.insert(job.priority(), job);
+            }
+        }
+        Ok(())
+    }
+
+    /// Debits the owners, and pays the beneficiary or reimburses the caller.
+    fn settle(self, frame: &mut Frame<'_>) -> Result<()> {
+        let (mut billed_gas, mut paid) = (0u64, U256::ZERO);
+        for (owner, bill) in &self.bills {
+            billed_gas = billed_gas.saturating_add(bill.gas);
+            let wei = cost(bill.gas, frame.call().base_fee).min(bill.balance);
+            if balances::take(frame, *owner, wei)? {
+                paid = paid.saturating_add(wei);
+            }
+        }
+        if !self.is_detached {
+            let caller = frame.call().caller;
+            return balances::credit(frame, caller, paid);
+        }
+        balances::pay_beneficiary(frame, paid)?;
+        // Nobody is billed for lists without active triggers, but they take up space in the block too.
+        let gas = billed_gas.max(self.gas_used(frame));
+        frame.emit(THINGS_ADDRESS, &IThings::TriggersEvaluated { gas: U256::from(gas) })
+    }
+}
+
+impl<'a> Job<'a> {
+    fn priority(&self) -> (u64, U256) {
+        (self.gas, self.trigger.id)
+    }
+
+    /// Returns the number of messages that have not been fully evaluated.
+    fn messages_left(&self) -> u64 {
+        (self.messages.len() as u64).saturating_add(self.current.is_some().into())
+    }
+
+    /// Starts the next message or evaluates its next matching reading, unless the trigger has to be suspended.
+    fn step(&mut self, frame: &mut Frame<'_>, can_pay: bool) -> Result<()> {
+        frame.charge(STEP_GAS)?;
+        if !std::mem::replace(&mut self.is_caught_up, true) {
+            self.trigger.catch_up(frame)?;
+        }
+        if self.trigger.is_active() && !can_pay {
+            self.trigger.suspend(frame, SuspensionReason::Underfunded)?;
+        }
+        if !self.trigger.is_active() {
+            self.trigger.marks.missed = self.messages_left();
+            return Ok(());
+        }
+        if let Some((message, [reading, rest @ ..])) = self.current {
+            step::evaluate(frame, &mut self.trigger, message.header.name, reading)?;
+            return self.advance(frame, message, rest);
+        }
+        let Some((_, message)) = self.messages.pop_first() else { return Ok(()) };
+        if !message.is_for(frame, &self.trigger)? {
+            return Ok(());
+        }
+        if !definition::matches_messages(&self.trigger.config) {
+            return self.advance(frame, message, &message.readings);
+        }
+        let reading = message.as_reading();
+        if definition::matches(&self.trigger.config, &reading) {
+            step::evaluate(frame, &mut self.trigger, message.header.name, &reading)?;
+        }
+        Ok(())
+    }
+
+    /// Moves on to the first of these readings that matches, or finishes the message if none does.
+    fn advance(&mut self, frame: &mut Frame<'_>, message: &'a Message, mut readings: &'a [Reading]) -> Result<()> {
+        while let [reading, rest @ ..] = readings {
+            frame.charge(MATCH_GAS)?;
+            if definition::matches(&self.trigger.config, reading) {
+                break;
+            }
+            readings = rest;
+        }
+        self.current = (!readings.is_empty()).then_some((message, readings));
+        Ok(())
+    }
+}

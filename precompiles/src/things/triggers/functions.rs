@@ -1,0 +1,180 @@
+//! The ABI functions that create, delete, resume and query triggers.
+use super::{
+    changes,
+    definition::{self, DEPOSIT_CALLS},
+    list::{Member, TriggerList, Watched},
+    record::{Trigger, Watch},
+    step, timers,
+};
+use crate::{
+    Frame,
+    error::not_authorized,
+    things::{
+        IThings::{self, TriggerFault, TriggerKind, TriggerStatus},
+        Result, TRIGGER_COUNT, balances, custom,
+        entry::{EntryKind, Thing},
+        grants::WATCH_BIT,
+        quotas,
+    },
+};
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+
+pub(in crate::things) fn trigger_deposit(_: &mut Frame<'_>, call: IThings::triggerDepositCall) -> Result<U256> {
+    Ok(definition::deposit(&call.trigger, DEPOSIT_CALLS))
+}
+
+/// Checks that the fee cap covers the base fee. A lower cap would make the deposit too small to pay for notices.
+fn check_fee_cap(frame: &Frame<'_>, config: &IThings::Trigger) -> Result<()> {
+    if config.maxFeePerGas < u128::from(frame.call().base_fee) {
+        return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::FeeCapTooLow }));
+    }
+    Ok(())
+}
+
+pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::createTriggerCall) -> Result<U256> {
+    let (owner, config) = (frame.call().caller, call.trigger);
+    if !frame.has_code(owner)? {
+        return Err(custom(&IThings::CallerIsNotContract {}));
+    }
+    balances::fund(frame, owner, frame.call().value)?;
+    quotas::check_permission(frame, owner)?;
+    definition::check(&config)?;
+    check_fee_cap(frame, &config)?;
+    let id = frame.load(THINGS_ADDRESS, TRIGGER_COUNT)?.saturating_add(U256::ONE);
+    frame.store(THINGS_ADDRESS, TRIGGER_COUNT, id)?;
+    let names = definition::things(&config);
+    let (mut watches, mut is_on_fleet) = (Vec::new(), false);
+    for name in &names {
+        let mut thing = if names.len() == 1 { Thing::load_any(frame, *name)? } else { Thing::load(frame, *name)? };
+        is_on_fleet = thing.kind() == EntryKind::Fleet;
+        watches.push(watch(frame, *name, &mut thing, Member { id, owner })?);
+    }
+    balances::reserve(frame, owner, definition::deposit(&config, DEPOSIT_CALLS))?;
+    frame.emit(THINGS_ADDRESS, &IThings::TriggerCreated { triggerId: id, thing: config.thing, owner })?;
+    let mut trigger = Trigger::create(frame, id, config, watches)?;
+    trigger.marks.skipped_seen = trigger.list_counters(frame)?.skipped;
+    timers::start(frame, &mut trigger, is_on_fleet)?;
+    trigger.save(frame)?;
+    Ok(id)
+}
+
+/// Adds a new trigger to a thing's list.
+fn watch(frame: &mut Frame<'_>, name: B256, thing: &mut Thing, member: Member) -> Result<Watch> {
+    if !thing.allows(frame, member.owner, WATCH_BIT)? {
+        return Err(not_authorized(member.owner));
+    }
+    let watched = Watched::new(name, thing);
+    let place = TriggerList::load(frame, watched)?.add(frame, member)?;
+    thing.set_has_triggers(frame, true)?;
+    if thing.kind() == EntryKind::Instance {
+        changes::add_instance_trigger(frame, thing, member.id)?;
+    }
+    Ok(Watch { thing: watched, place, revision: changes::inherited_revision(frame, thing)? })
+}
+
+pub(in crate::things) fn delete_trigger(
+    frame: &mut Frame<'_>,
+    call: IThings::deleteTriggerCall,
+) -> Result<IThings::deleteTriggerReturn> {
+    let mut trigger = Trigger::load(frame, call.triggerId)?;
+    trigger.log_status(frame)?;
+    if trigger.owner == frame.call().caller {
+        // This succeeds for an ended trigger too, so that a thing's owner cannot make a contract's cleanup revert.
+        if trigger.status != TriggerStatus::Ended {
+            trigger.end(frame)?;
+            trigger.is_log_pending = true;
+        }
+        trigger.outbox.discard();
+    } else {
+        check_thing_owner_may_delete(frame, &trigger)?;
+        trigger.end_with_notice(frame)?;
+    }
+    trigger.commit(frame)?;
+    Ok(IThings::deleteTriggerReturn {})
+}
+
+fn check_thing_owner_may_delete(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<()> {
+    let caller = frame.call().caller;
+    let mut owned = trigger.things(frame)?.unwrap_or_default();
+    owned.retain(|thing| thing.owner() == caller);
+    if owned.is_empty() {
+        return Err(not_authorized(caller));
+    }
+    if trigger.status == TriggerStatus::Ended {
+        return Err(custom(&IThings::TriggerEnded { triggerId: trigger.id }));
+    }
+    for thing in owned {
+        let until = thing.bound_until(frame, trigger.owner)?;
+        if until != 0 {
+            return Err(custom(&IThings::Bound { until }));
+        }
+    }
+    Ok(())
+}
+
+pub(in crate::things) fn resume_trigger(
+    frame: &mut Frame<'_>,
+    call: IThings::resumeTriggerCall,
+) -> Result<IThings::resumeTriggerReturn> {
+    let mut trigger = Trigger::load(frame, call.triggerId)?;
+    let (id, owner) = (trigger.id, trigger.owner);
+    balances::fund(frame, owner, frame.call().value)?;
+    if trigger.is_active() {
+        return Err(custom(&IThings::TriggerNotSuspended { triggerId: id }));
+    }
+    let Some(things) = trigger.things(frame)?.filter(|_| trigger.status == TriggerStatus::Suspended) else {
+        return Err(custom(&IThings::TriggerEnded { triggerId: id }));
+    };
+    if !trigger.may_watch(frame, &things)? {
+        return Err(not_authorized(owner));
+    }
+    check_fee_cap(frame, &trigger.config)?;
+    // Without funds for a call, the trigger would only spend its deposit on another `Suspended` notice.
+    let deposit = definition::deposit(&trigger.config, DEPOSIT_CALLS.saturating_sub(trigger.deposit_calls));
+    let needed = deposit.saturating_add(trigger.call_cost(frame)?);
+    if balances::load(frame, owner)?.0 < needed {
+        return Err(custom(&IThings::Underfunded { needed }));
+    }
+    balances::reserve(frame, owner, deposit)?;
+    trigger.deposit_calls = DEPOSIT_CALLS;
+    trigger.log_status(frame)?;
+    trigger.resume(frame)?;
+    trigger.save(frame)?;
+    timers::unpark(frame, &trigger)?;
+    frame.emit(THINGS_ADDRESS, &IThings::TriggerResumed { triggerId: id })?;
+    Ok(IThings::resumeTriggerReturn {})
+}
+
+pub(in crate::things) fn trigger_of(
+    frame: &mut Frame<'_>,
+    call: IThings::triggerOfCall,
+) -> Result<IThings::triggerOfReturn> {
+    let trigger = Trigger::load(frame, call.triggerId)?;
+    Ok(IThings::triggerOfReturn {
+        owner: trigger.owner,
+        status: trigger.status,
+        firings: trigger.outbox.firings,
+        pending_: trigger.outbox.len().try_into().unwrap_or(u32::MAX),
+        trigger: trigger.config,
+    })
+}
+
+pub(in crate::things) fn skipped_of(frame: &mut Frame<'_>, call: IThings::skippedOfCall) -> Result<u64> {
+    let mut trigger = Trigger::load(frame, call.triggerId)?;
+    if trigger.is_active() {
+        trigger.count_skipped(frame)?;
+    }
+    Ok(trigger.marks.skipped)
+}
+
+pub(in crate::things) fn exposure_of(
+    frame: &mut Frame<'_>,
+    call: IThings::exposureOfCall,
+) -> Result<IThings::exposureOfReturn> {
+    let trigger = Trigger::load(frame, call.triggerId)?;
+    if trigger.config.kind != TriggerKind::Exposure {
+        return Err(custom(&IThings::NotExposure { triggerId: trigger.id }));
+    }
+    step::exposure(frame, &trigger, call.thing, call.subject, call.fromTime..call.toTime)
+}

@@ -1,0 +1,124 @@
+//! [`Inbox`]: collects the messages that one call accepts, for evaluation at its end.
+use super::{definition, kinds::Reading, list::Watched, record::Trigger};
+use crate::{
+    Frame,
+    things::{
+        IThings::TriggerKind, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::ThingObservations,
+    },
+};
+use alloy_primitives::{B256, I256};
+use pervade_contracts::OFFLINE_MAPPING;
+use pervade_semantics::{Observation, TimeSource, ValueKind};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A message, or the result of a request, that a thing's triggers are to evaluate.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::things) struct AcceptedMessage {
+    pub(in crate::things) name: B256,
+    pub(in crate::things) thing: Thing,
+    pub(in crate::things) mapping: B256,
+    pub(in crate::things) trust_level: TrustLevel,
+    /// The time of the message in Unix milliseconds.
+    pub(in crate::things) time_ms: u64,
+}
+
+/// An accepted message with its readings, in the order of the payload.
+pub(super) struct Message {
+    pub(super) header: AcceptedMessage,
+    model: B256,
+    pub(super) readings: Vec<Reading>,
+}
+
+/// The accepted messages of things that have triggers.
+#[derive(Default)]
+pub(in crate::things) struct Inbox(Vec<Message>);
+
+impl Inbox {
+    /// Adds a message if its thing or fleet has triggers. This costs no gas, so the sender cannot tell the difference.
+    pub(in crate::things) fn add(&mut self, header: AcceptedMessage, decoded: Option<&ThingObservations>) {
+        if lists_of(&header).next().is_none() {
+            return;
+        }
+        let reading = |observation: &Observation| Reading {
+            subject: observation.subject,
+            property: observation.property,
+            kind: observation.kind,
+            value: observation.number,
+            exponent: observation.exponent,
+            time_ms: observation.time_ms,
+            has_own_time: observation.time_source == TimeSource::Payload,
+        };
+        self.0.push(Message {
+            header,
+            model: decoded.map(|decoded| decoded.decoder.model()).unwrap_or_default(),
+            readings: decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(reading).collect(),
+        });
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns whether the caller may have these messages evaluated on one budget that can run out.
+    ///
+    /// Anyone can submit a signed message. A stranger could add messages of its own things that use up the budget, so
+    /// messages of several things require a caller that is the owner or a gateway of each.
+    pub(super) fn may_share_budget(&self, frame: &mut Frame<'_>) -> Result<bool> {
+        let headers = || self.0.iter().map(|message| &message.header);
+        if headers().zip(headers().skip(1)).all(|(first, second)| first.name == second.name) {
+            return Ok(true);
+        }
+        let (caller, mut checked) = (frame.call().caller, BTreeSet::new());
+        // An unsigned message in a batch is only accepted from a gateway.
+        for header in headers().filter(|header| header.trust_level == TrustLevel::Device) {
+            let thing = header.thing.settings();
+            if thing.owner() != caller && checked.insert(thing.slot) && !thing.gateways(frame)?.contains(&caller) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the messages for each list of triggers, keyed by their position in the call.
+    pub(super) fn by_list(&self) -> BTreeMap<Watched, BTreeMap<usize, &Message>> {
+        let mut lists = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (position, message) in self.0.iter().enumerate() {
+            for list in lists_of(&message.header) {
+                lists.entry(list).or_default().insert(position, message);
+            }
+        }
+        lists
+    }
+}
+
+fn lists_of(message: &AcceptedMessage) -> impl Iterator<Item = Watched> {
+    let own = message.thing.has_triggers().then(|| Watched::new(message.name, &message.thing));
+    own.into_iter().chain(Watched::fleet_of(&message.thing))
+}
+
+impl Message {
+    /// Returns whether the message passes the filters that apply to all of its readings.
+    pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
+        let (header, config) = (&self.header, &trigger.config);
+        let matches = header.trust_level as u8 >= config.minTrustLevel as u8
+            && definition::passes(config.mappingId, header.mapping)
+            && (config.property.is_zero() || config.model == self.model)
+            && (config.kind != TriggerKind::Silence || header.mapping != OFFLINE_MAPPING);
+        // The grant on the trigger's own thing or fleet has been checked once for the whole call.
+        let may_be_denied = header.thing.fleet() == Some(config.thing) && header.thing.has_own_grants();
+        Ok(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?))
+    }
+
+    /// Returns the reading that stands for the whole message.
+    pub(super) fn as_reading(&self) -> Reading {
+        Reading {
+            subject: self.header.name,
+            property: B256::ZERO,
+            kind: ValueKind::Number,
+            value: I256::ZERO,
+            exponent: 0,
+            time_ms: self.header.time_ms,
+            has_own_time: false,
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The circle or polygon of a `Geofence` trigger.
+#![allow(
+    clippy::arithmetic_side_effects,
+    reason = "coordinates are below 2^33 and distances below 2^37 mm, so their products fit in i128"
+)]
+use super::{Side, limit::hysteresis_mm};
+use crate::things::{
+    IThings::Trigger,
+    geodesy::{DEGREES_180, Position},
+};
+
+/// A valid area.
+#[derive(Debug, Clone)]
+pub(crate) enum Area {
+    /// The center of a circle.
+    Circle(Position),
+    /// A polygon. The longitudes of its vertices are relative to `meridian`, which runs through its middle, so they do
+    /// not wrap at the date line.
+    Polygon { meridian: i64, vertices: Vec<Position> },
+}
+
+/// The offset of a vertex from the reported position, to the east and to the north.
+#[derive(Debug, Clone, Copy)]
+struct Offset {
+    x: i128,
+    y: i128,
+}
+
+impl Offset {
+    fn cross(self, other: Self) -> i128 {
+        self.x * other.y - self.y * other.x
+    }
+
+    fn dot(self, other: Self) -> i128 {
+        self.x * other.x + self.y * other.y
+    }
+}
+
+impl Area {
+    /// Returns the area of a trigger, or `None` if it is invalid.
+    pub(crate) fn of(config: &Trigger) -> Option<Self> {
+        let positions: Vec<_> = config.area.iter().map(|packed| Position::unpack(*packed)).collect::<Option<_>>()?;
+        match positions[..] {
+            [center] => (config.radiusMeters > 0).then_some(Self::Circle(center)),
+            [first, _, _, ..] => {
+                let longitudes = || positions.iter().map(|vertex| wrap(vertex.longitude - first.longitude));
+                let (west, east) = (longitudes().min()?, longitudes().max()?);
+                let meridian = first.longitude + west.midpoint(east);
+                let relative = |vertex: &Position| Position { longitude: wrap(vertex.longitude - meridian), ..*vertex };
+                let vertices = positions.iter().map(relative).collect();
+                (east - west < DEGREES_180).then_some(Self::Polygon { meridian, vertices })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns [`Side::Beyond`] for a position inside the area, and [`Side::Back`] for one that is more than the
+    /// hysteresis outside.
+    pub(crate) fn side_of(&self, config: &Trigger, position: Position) -> Side {
+        let (meridian, vertices) = match self {
+            Self::Circle(center) => return Side::of_distance(config, position.chord_mm(*center)),
+            Self::Polygon { meridian, vertices } => (meridian, vertices),
+        };
+        let longitude = wrap(position.longitude - meridian);
+        let offset = |vertex: &Position| Offset {
+            x: (vertex.longitude - longitude).into(),
+            y: (vertex.latitude - position.latitude).into(),
+        };
+        let offsets: Vec<_> = vertices.iter().map(offset).collect();
+        if contains_origin(&offsets) {
+            return Side::Beyond;
+        }
+        let margin_mm = i128::from(hysteresis_mm(config));
+        if margin_mm == 0 {
+            return Side::Back;
+        }
+        let scale = position.scale();
+        let in_mm = |offset: Offset| Offset {
+            x: offset.x * scale.east_nm / 1_000_000,
+            y: offset.y * scale.north_nm / 1_000_000,
+        };
+        let is_near = edges(&offsets).any(|(from, to)| is_within(in_mm(from), in_mm(to), margin_mm));
+        if is_near { Side::Margin } else { Side::Back }
+    }
+}
+
+/// Reduces a difference of longitudes to the range from -180 up to 180 degrees.
+fn wrap(longitude: i64) -> i64 {
+    (longitude + DEGREES_180).rem_euclid(2 * DEGREES_180) - DEGREES_180
+}
+
+fn edges(vertices: &[Offset]) -> impl Iterator<Item = (Offset, Offset)> {
+    vertices.iter().copied().zip(vertices.iter().copied().cycle().skip(1))
+}
+
+/// Returns whether the origin is on an edge, or a ray from it to the east crosses an odd number of edges.
+fn contains_origin(vertices: &[Offset]) -> bool {
+    let is_on_edge = edges(vertices).any(|(from, to)| from.cross(to) == 0 && from.dot(to) <= 0);
+    let crosses = |(from, to): &(Offset, Offset)| (from.y > 0) != (to.y > 0) && (from.cross(*to) > 0) == (to.y > 0);
+    is_on_edge || edges(vertices).filter(crosses).count() % 2 == 1
+}
+
+/// Returns whether an edge comes within `distance` of the origin.
+fn is_within(from: Offset, to: Offset, distance: i128) -> bool {
+    let along = Offset { x: to.x - from.x, y: to.y - from.y };
+    if from.dot(along) >= 0 {
+        from.dot(from) <= distance * distance
+    } else if to.dot(along) <= 0 {
+        to.dot(to) <= distance * distance
+    } else {
+        from.cross(to).abs() <= distance * along.dot(along).isqrt()
+    }
+}

@@ -1,0 +1,43 @@
+//! The rules of each kind of trigger, as pure state machines.
+//!
+//! Each state fits in one storage word, and the zero word is the initial state. Times in milliseconds take 50 bits,
+//! which covers every block time that the timer wheel does.
+mod area;
+mod exposure;
+mod limit;
+mod pair;
+mod schedule;
+mod silence;
+mod track;
+
+pub(super) use area::Area;
+pub(super) use exposure::{Bitmap, Period};
+pub(super) use limit::Side;
+pub(super) use pair::{Colocation, Encounter};
+pub(super) use schedule::Schedule;
+pub(super) use silence::{Monitor, TimerCheck};
+pub(super) use track::Track;
+
+use super::to_ms;
+use alloy_primitives::{B256, I256};
+use pervade_semantics::ValueKind;
+
+/// A value that triggers evaluate.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reading {
+    pub(super) subject: B256,
+    pub(super) property: B256,
+    pub(super) kind: ValueKind,
+    /// The value in units of 10^`exponent`, or a packed position.
+    pub(super) value: I256,
+    pub(super) exponent: i8,
+    /// The event time in Unix milliseconds.
+    pub(super) time_ms: u64,
+    /// Whether the time comes from the payload instead of the message.
+    pub(super) has_own_time: bool,
+}
+
+/// Returns whether two times in milliseconds are at most `max_gap` seconds apart. Zero means no limit.
+fn is_within_gap(first_ms: u64, second_ms: u64, max_gap: u64) -> bool {
+    max_gap == 0 || first_ms.abs_diff(second_ms) <= to_ms(max_gap)
+}

@@ -1,0 +1,150 @@
+//! A trigger's queue of firings and notices.
+//!
+//! ```text
+//! Entry:
+//!   +0  bits 0-63 time (Unix ms), 64-127 dropped firings, 128-135 kind, 136-143 exponent, 144 is late
+//!   +1  thing XOR the trigger's thing
+//!   +2  subject XOR thing
+//!   +3  value
+//! ```
+//!
+//! The XOR leaves a slot empty, and therefore cheap, in the usual case that the two values are equal.
+use super::{pack, record::Trigger};
+use crate::{
+    Frame,
+    slots::{Field, offset, word},
+    things::{
+        IThings::{Firing, FiringKind},
+        Result,
+    },
+};
+use alloy_primitives::{B256, I256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+
+const TIME_MS: Field = Field::new(0, 64);
+const DROPPED: Field = Field::new(64, 64);
+const KIND: Field = Field::new(128, 8);
+const EXPONENT: Field = Field::new(136, 8);
+const IS_LATE: Field = Field::new(144, 1);
+
+/// A last call that the deposit pays for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Closing {
+    None,
+    /// A `Suspended` notice.
+    Suspended,
+    /// An `Ended` notice.
+    Ended,
+    /// The only call that an ended trigger has left.
+    LastCall,
+}
+
+/// The counters of a trigger's queue.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Outbox {
+    /// The index of the oldest entry.
+    pub(super) head: u64,
+    /// The index of the next entry to be queued.
+    pub(super) tail: u64,
+    /// The number of firings that have been queued.
+    pub(super) firings: u64,
+    /// The number of the last firing that was delivered.
+    pub(super) delivered: u64,
+    /// The number of firings that were dropped after the newest entry.
+    pub(super) dropped: u64,
+    /// The sum of `dropped` over the entries in the queue.
+    pub(super) carried: u64,
+    /// Whether the queue waits for the trigger to be resumed, or its owner cannot pay for it.
+    pub(super) is_held: bool,
+    pub(super) closing: Closing,
+}
+
+impl Outbox {
+    pub(super) fn len(&self) -> u64 {
+        self.tail.saturating_sub(self.head)
+    }
+
+    /// Returns the number of calls that are ready and that the owner's free balance must pay for.
+    pub(super) fn billable_calls(&self) -> u64 {
+        let needs_dropped_notice = self.dropped > 0 && self.closing == Closing::None;
+        if self.is_held { 0 } else { self.len().saturating_add(needs_dropped_notice.into()) }
+    }
+
+    /// Returns the number of calls that are ready.
+    pub(super) fn calls(&self) -> u64 {
+        self.billable_calls().saturating_add((self.closing != Closing::None).into())
+    }
+
+    /// Empties the queue, and returns the number of firings that are neither delivered nor reported as dropped.
+    pub(super) fn discard(&mut self) -> u64 {
+        let lost =
+            self.firings.saturating_sub(self.delivered).saturating_add(self.carried).saturating_add(self.dropped);
+        (self.head, self.delivered, self.dropped, self.carried) = (self.tail, self.firings, 0, 0);
+        self.closing = Closing::None;
+        lost
+    }
+}
+
+/// Returns whether an entry is a firing and not a notice.
+pub(super) fn is_firing(kind: FiringKind) -> bool {
+    matches!(kind, FiringKind::Triggered | FiringKind::Cleared)
+}
+
+impl Trigger {
+    /// Appends an entry, which reports the firings that were dropped before it. Its number is assigned by
+    /// [`Self::pop`].
+    pub(super) fn push(&mut self, frame: &mut Frame<'_>, entry: &Firing) -> Result<()> {
+        let slot = self.entry_slot(frame, self.outbox.tail)?;
+        let outbox = &mut self.outbox;
+        let dropped = std::mem::take(&mut outbox.dropped);
+        outbox.tail = outbox.tail.saturating_add(1);
+        outbox.carried = outbox.carried.saturating_add(dropped);
+        outbox.firings = outbox.firings.saturating_add(is_firing(entry.kind).into());
+        let details = pack([
+            (TIME_MS, entry.timeMs),
+            (DROPPED, dropped),
+            (KIND, entry.kind as u64),
+            (EXPONENT, entry.exponent.cast_unsigned().into()),
+            (IS_LATE, entry.late.into()),
+        ]);
+        let words =
+            [details, word(entry.thing ^ self.config.thing), word(entry.subject ^ entry.thing), entry.value.into_raw()];
+        for (index, value) in (0..).zip(words).filter(|(_, value)| !value.is_zero()) {
+            frame.store(THINGS_ADDRESS, offset(slot, index), value)?;
+        }
+        Ok(())
+    }
+
+    /// Removes and returns the oldest entry, or `None` if the queue is empty.
+    pub(super) fn pop(&mut self, frame: &mut Frame<'_>) -> Result<Option<Firing>> {
+        if self.outbox.len() == 0 {
+            return Ok(None);
+        }
+        let slot = self.entry_slot(frame, self.outbox.head)?;
+        let mut words = [U256::ZERO; 4];
+        for (index, value) in (0..).zip(&mut words) {
+            *value = frame.load(THINGS_ADDRESS, offset(slot, index))?;
+            if !value.is_zero() {
+                frame.store(THINGS_ADDRESS, offset(slot, index), U256::ZERO)?;
+            }
+        }
+        let [details, thing, subject, value] = words;
+        let kind = FiringKind::try_from(KIND.get(details).byte(0)).unwrap_or(FiringKind::__Invalid);
+        let (thing, dropped) = (B256::from(thing) ^ self.config.thing, DROPPED.get_u64(details));
+        let outbox = &mut self.outbox;
+        outbox.head = outbox.head.saturating_add(1);
+        outbox.carried = outbox.carried.saturating_sub(dropped);
+        outbox.delivered = outbox.delivered.saturating_add(is_firing(kind).into());
+        Ok(Some(Firing {
+            kind,
+            number: if is_firing(kind) { outbox.delivered } else { 0 },
+            dropped,
+            thing,
+            subject: B256::from(subject) ^ thing,
+            value: I256::from_raw(value),
+            exponent: EXPONENT.get(details).byte(0).cast_signed(),
+            timeMs: TIME_MS.get_u64(details),
+            late: IS_LATE.is_set(details),
+        }))
+    }
+}

@@ -1,0 +1,176 @@
+//! Evaluates one reading for one trigger: loads the state, runs the kind's state machine and queues the firing.
+//!
+//! ```text
+//! State of a subject:
+//!   Threshold, Sustained, Geofence   +0 live Track, +1 late Track
+//!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
+//!   Silence                          see timers.rs
+//! ```
+use super::{
+    kinds::{Area, Bitmap, Colocation, Encounter, Period, Reading, Side, Track},
+    record::Trigger,
+    timers,
+};
+use crate::{
+    Frame,
+    slots::offset,
+    things::{
+        IThings::{self, Firing, FiringKind, TriggerKind},
+        Result,
+        geodesy::Position,
+    },
+};
+use alloy_primitives::{B256, I256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use std::ops::Range;
+
+/// The gas for comparing a value with a threshold, whose exponents can differ by 255.
+const COMPARISON_GAS: u64 = 300;
+/// The gas for computing a distance, which takes about forty wide multiplications.
+const DISTANCE_GAS: u64 = 2_000;
+/// The additional gas for each position of an area.
+const VERTEX_GAS: u64 = 60;
+
+/// Returns the firing that a reading of `thing` causes.
+pub(super) fn firing_of(kind: FiringKind, thing: B256, reading: &Reading) -> Firing {
+    Firing {
+        kind,
+        number: 0,
+        dropped: 0,
+        thing,
+        subject: reading.subject,
+        value: reading.value,
+        exponent: reading.exponent,
+        timeMs: reading.time_ms,
+        late: false,
+    }
+}
+
+/// Evaluates a matching reading of `thing`.
+pub(super) fn evaluate(frame: &mut Frame<'_>, trigger: &mut Trigger, thing: B256, reading: &Reading) -> Result<()> {
+    let firing = match trigger.config.kind {
+        TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
+        TriggerKind::Threshold | TriggerKind::Sustained => {
+            let side = side_of_value(frame, trigger, reading)?;
+            track(frame, trigger, thing, reading, side)?
+        }
+        TriggerKind::Geofence => match side_of_position(frame, trigger, reading)? {
+            Some(side) => track(frame, trigger, thing, reading, side)?,
+            None => None,
+        },
+        TriggerKind::Exposure => expose(frame, trigger, thing, reading)?,
+        TriggerKind::Colocated => colocate(frame, trigger, thing, reading)?,
+        TriggerKind::Encountered => encounter(frame, trigger, thing, reading)?,
+        TriggerKind::Silence => return timers::report(frame, trigger, thing, reading),
+        TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => None,
+    };
+    firing.map_or(Ok(()), |firing| trigger.fire(frame, &firing))
+}
+
+fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {
+    frame.charge(COMPARISON_GAS)?;
+    Ok(Side::of_value(&trigger.config, reading))
+}
+
+fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Option<Side>> {
+    let config = &trigger.config;
+    frame.charge(DISTANCE_GAS.saturating_add(VERTEX_GAS.saturating_mul(config.area.len() as u64)))?;
+    Ok(Area::of(config).zip(Position::unpack(reading.value)).map(|(area, position)| area.side_of(config, position)))
+}
+
+fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
+    let key = Trigger::subject_key(frame, thing, subject)?;
+    trigger.subject_slot(frame, key)
+}
+
+fn track(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    thing: B256,
+    reading: &Reading,
+    side: Side,
+) -> Result<Option<Firing>> {
+    let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
+    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
+    let (slot, mut state) = match live.for_live(reading) {
+        Some(state) => (live_slot, state),
+        None => {
+            let slot = offset(live_slot, 1);
+            (slot, Track::from_word(frame.load(THINGS_ADDRESS, slot)?).for_late(live, reading))
+        }
+    };
+    let kind = state.step(&trigger.config, reading, side);
+    frame.store(THINGS_ADDRESS, slot, state.word())?;
+    Ok(kind.map(|kind| Firing { late: slot != live_slot, ..firing_of(kind, thing, reading) }))
+}
+
+fn bitmap_slot(state: U256, index: u64) -> U256 {
+    offset(state, index.saturating_add(1))
+}
+
+fn expose(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+    let is_beyond = side_of_value(frame, trigger, reading)? == Side::Beyond;
+    let period = Period(&trigger.config);
+    let (state, time_slot) = (state_slot(frame, trigger, thing, reading.subject)?, period.slot_of(reading.time_ms));
+    let slot = bitmap_slot(state, Bitmap::index_of(time_slot));
+    let mut bitmap = Bitmap(frame.load(THINGS_ADDRESS, slot)?);
+    let is_newly_exposed = bitmap.mark(time_slot, is_beyond);
+    frame.store(THINGS_ADDRESS, slot, bitmap.0)?;
+    if !is_newly_exposed || trigger.config.duration == 0 {
+        return Ok(None);
+    }
+    let exposed = frame.load(THINGS_ADDRESS, state)?.saturating_to::<u64>().saturating_add(1);
+    frame.store(THINGS_ADDRESS, state, U256::from(exposed))?;
+    let value = I256::from_raw(U256::from(period.seconds(exposed)));
+    let firing = Firing { value, exponent: 0, ..firing_of(FiringKind::Triggered, thing, reading) };
+    Ok(period.reaches_duration(exposed).then_some(firing))
+}
+
+/// Sums up the slots of an `Exposure` trigger that overlap a range of Unix seconds.
+pub(super) fn exposure(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    thing: B256,
+    subject: B256,
+    times: Range<u64>,
+) -> Result<IThings::exposureOfReturn> {
+    let period = Period(&trigger.config);
+    let (state, slots) = (state_slot(frame, trigger, thing, subject)?, period.slots_in(times));
+    let (mut exposed, mut covered) = (0u64, 0u64);
+    for index in Bitmap::indexes_of(&slots) {
+        let bitmap = Bitmap(frame.load(THINGS_ADDRESS, bitmap_slot(state, index))?).within(index, &slots);
+        exposed = exposed.saturating_add(bitmap.exposed());
+        covered = covered.saturating_add(bitmap.covered());
+    }
+    Ok(IThings::exposureOfReturn {
+        exposedSeconds: period.seconds(exposed),
+        coveredSeconds: period.seconds(covered),
+        totalSeconds: period.seconds(slots.end.saturating_sub(slots.start)),
+    })
+}
+
+/// Returns the second thing of a `Colocated` or `Encountered` trigger, given the reporting one.
+fn partner(config: &IThings::Trigger, thing: B256) -> B256 {
+    if thing == config.thing { config.otherThing } else { config.thing }
+}
+
+fn colocate(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+    frame.charge(DISTANCE_GAS)?;
+    let Some(position) = Position::unpack(reading.value) else { return Ok(None) };
+    let config = &trigger.config;
+    let mut state = Colocation::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);
+    let fires = state.step(config, thing == config.otherThing, position, reading.time_ms);
+    frame.store(THINGS_ADDRESS, trigger.shared_slot(), state.word())?;
+    Ok(fires.then(|| Firing { subject: partner(config, thing), ..firing_of(FiringKind::Triggered, thing, reading) }))
+}
+
+fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+    let config = &trigger.config;
+    if reading.subject != partner(config, thing) {
+        return Ok(None);
+    }
+    let mut state = Encounter::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);
+    let time_ms = state.step(config, thing == config.otherThing, reading.time_ms);
+    frame.store(THINGS_ADDRESS, trigger.shared_slot(), state.word())?;
+    Ok(time_ms.map(|time_ms| Firing { timeMs: time_ms, ..firing_of(FiringKind::Triggered, thing, reading) }))
+}

@@ -1,0 +1,192 @@
+//! Tests of who pays for evaluation, and of its gas budget.
+use super::{super::Device, *};
+use pervade_chainspec::params::EVALUATION_GAS_MAX;
+use pervade_precompiles::things::evaluation_gas;
+
+#[test]
+fn senders_gas_is_independent_of_triggers() {
+    let run = |triggers: usize, gas_limit: u64| {
+        let mut world = World::new();
+        for _ in 0..triggers {
+            // A trigger that ends clears a slot, which would earn the sender a refund.
+            world.create(Trigger { maxFirings: 2, ..world.on_temperature(TriggerKind::Published) });
+        }
+        world.harness.gas_limit = gas_limit;
+        let messages = vec![world.temperatures(world.thing, world.thing, &[(1, 4), (2, 12)])];
+        let is_accepted = world.try_send(RELAYER, &IThings::publishBatchCall { messages }).is_ok();
+        let gas_used = world.harness.gas_used;
+        (is_accepted, gas_used, world.deliver().len())
+    };
+    let (_, gas, _) = run(0, 1 << 24);
+    assert_eq!(run(32, 1 << 24), (true, gas, 64));
+    assert_eq!(run(32, gas), (true, gas, 64));
+    assert_eq!(run(32, gas - 1), (false, gas - 1, 0));
+}
+
+#[test]
+fn owners_pay_the_beneficiary_for_the_logged_gas() {
+    let mut world = World::new();
+    world.create(world.on_temperature(TriggerKind::Threshold));
+    world.send(OTHER_CONTRACT, &IThings::createTriggerCall { trigger: world.on_temperature(TriggerKind::Published) });
+    let beneficiary = world.harness.evm.ctx.block.beneficiary;
+    let balances = |world: &mut World| {
+        let [first, second] = [CONTRACT, OTHER_CONTRACT].map(|contract| world.balance(contract).0);
+        [first, second, world.harness.balance(THINGS_ADDRESS).to(), world.harness.balance(beneficiary).to()]
+    };
+    world.report(&[(1, 4)]);
+    let before = balances(&mut world);
+    world.report(&[(2, 4), (3, 4)]);
+    let wei = evaluation_gas(&world.harness.logs) * BASE_FEE;
+    let after = balances(&mut world);
+    let (quiet, firing) = (before[0] - after[0], before[1] - after[1]);
+    assert!(0 < quiet && quiet < firing, "{quiet}, {firing}");
+    assert_eq!([quiet + firing, before[2] - after[2], after[3] - before[3]], [wei; 3]);
+}
+
+#[test]
+fn message_without_triggers_is_not_evaluated() {
+    let mut world = World::new();
+    let id = world.create(world.on_thing(TriggerKind::Published));
+    world.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    world.report(&[(1, 4)]);
+    assert_eq!(evaluation_gas(&world.harness.logs), 0);
+}
+
+#[test]
+fn relaying_contract_advances_the_gas_and_is_reimbursed() {
+    let mut world = World::new();
+    let thing = world.thing;
+    world.send(OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![OTHER_CONTRACT] });
+    let relay = |world: &mut World| {
+        let message = world.temperatures(thing, thing, &[(1, 4)]);
+        world.send(OTHER_CONTRACT, &IThings::publishCall { message });
+        assert_eq!(evaluation_gas(&world.harness.logs), 0);
+        world.harness.gas_used
+    };
+    relay(&mut world);
+    let plain = relay(&mut world);
+    world.create(world.on_temperature(TriggerKind::Published));
+    let funds = world.balance(CONTRACT).0;
+    let advanced = relay(&mut world) - plain;
+    let paid = funds - world.balance(CONTRACT).0;
+    assert_eq!(world.balance(OTHER_CONTRACT).0, FUNDS + paid);
+    assert!((advanced..advanced + 15_000).contains(&(paid / BASE_FEE)), "{advanced} gas for {paid} wei");
+    assert_eq!(world.deliver().len(), 1);
+}
+
+#[test]
+fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
+    let mut world = World::new();
+    for _ in 0..32 {
+        world.send(
+            OTHER_CONTRACT,
+            &IThings::createTriggerCall { trigger: world.on_temperature(TriggerKind::Published) },
+        );
+    }
+    let cheap = world.create(world.on_temperature(TriggerKind::Threshold));
+    let message = |second| world.temperatures(world.thing, world.thing, &[(second, if second == 99 { 12 } else { 4 })]);
+    world.publish((0..100).map(message).collect());
+    let gas = evaluation_gas(&world.harness.logs);
+    assert!((EVALUATION_GAS_MAX - 1_500_000..=EVALUATION_GAS_MAX).contains(&gas), "{gas}");
+    let logged = events::<IThings::MessagesSkipped>(&world.harness.logs);
+    let skipped = world.send(OTHER, &IThings::skippedOfCall { triggerId: U256::ONE });
+    assert_eq!(logged.len(), 32);
+    assert!(logged.iter().any(|log| (log.thing, log.triggerId, log.messages) == (world.thing, U256::ONE, skipped)));
+    let mut calls = Vec::new();
+    while !world.is_idle() {
+        calls.extend(events::<IThings::Triggered>(&world.harness.run_scheduled_calls()));
+    }
+    let of =
+        |id| -> Vec<_> { calls.iter().filter(|call| call.triggerId == id).map(|call| call.firing.clone()).collect() };
+    assert_eq!(degrees(&of(cheap)), [12]);
+    let (firings, notices): (Vec<_>, Vec<_>) = of(U256::ONE).into_iter().partition(|call| call.number > 0);
+    assert_eq!((kinds(&notices), notices[0].value), (vec![FiringKind::Skipped], int(100 - firings.len() as i64)));
+    assert_eq!(skipped, 100 - firings.len() as u64);
+}
+
+#[test]
+fn triggers_that_cannot_be_loaded_within_the_budget_are_notified_with_the_next_message() {
+    let mut world = World::new();
+    let (fleet, _) = world.fleet();
+    let mut things: Vec<_> = (0..64).map(|number| world.enroll(fleet, &number.to_string())).collect();
+    things.sort_unstable();
+    for thing in things.iter().cycle().take(64 * 32) {
+        world.create(Trigger { thing: *thing, ..world.on_temperature(TriggerKind::Threshold) });
+    }
+    world.publish(things.iter().map(|thing| world.temperatures(*thing, *thing, &[])).collect());
+    assert!(evaluation_gas(&world.harness.logs) <= EVALUATION_GAS_MAX);
+    let last = events::<IThings::MessagesSkipped>(&world.harness.logs).pop().unwrap();
+    assert_eq!((last.thing, last.triggerId, last.messages), (things[63], U256::ZERO, 1));
+    let skipped = |world: &mut World, id: u64| world.send(OTHER, &IThings::skippedOfCall { triggerId: U256::from(id) });
+    assert_eq!([skipped(&mut world, 1), skipped(&mut world, 64)], [0, 1]);
+    assert_eq!(world.deliver(), []);
+    world.report_of(things[0], &[]);
+    assert_eq!(world.deliver(), []);
+    world.report_of(things[63], &[]);
+    let notices = world.deliver();
+    assert!(kinds(&notices) == [FiringKind::Skipped; 32] && notices.iter().all(|notice| notice.value == int(1)));
+    assert_eq!(skipped(&mut world, 64), 0);
+}
+
+/// Returns a batch with a signed message of each of two things. [`RELAYER`] serves both, and [`OTHER`] only the first.
+fn signed_batch(has_triggers: bool) -> (World, IThings::publishBatchCall) {
+    let (mut world, mut messages) = (World::new(), Vec::new());
+    for (device, gateways) in [(Device::new(7), vec![OTHER, RELAYER]), (Device::new(8), vec![RELAYER])] {
+        let thing = device.thing();
+        device.register(&mut world.harness);
+        world.send(OWNER, &IThings::assignGatewaysCall { thing, gateways });
+        world.grant(thing, CONTRACT, WATCH);
+        if has_triggers {
+            world.create(Trigger { thing, ..world.on_thing(TriggerKind::Published) });
+        }
+        messages.push(device.message(1, 1, ms(1), b"4"));
+    }
+    (world, IThings::publishBatchCall { messages })
+}
+
+#[test]
+fn owner_and_gateway_of_all_things_and_any_sender_for_one_thing_get_the_separate_budget() {
+    for (sender, things) in [(OWNER, 2), (RELAYER, 2), (OTHER, 1)] {
+        let run = |has_triggers| {
+            let (mut world, mut batch) = signed_batch(has_triggers);
+            batch.messages.drain(..2 - things);
+            world.send(sender, &batch);
+            (world.harness.gas_used, world.deliver().len())
+        };
+        assert_eq!(run(true), (run(false).0, things), "{sender}");
+    }
+}
+
+#[test]
+fn stranger_that_mixes_things_advances_the_gas_and_cannot_lose_a_message() {
+    let (mut world, batch) = signed_batch(false);
+    world.send(OTHER, &batch);
+    let plain = world.harness.gas_used;
+
+    let (mut world, batch) = signed_batch(true);
+    let enough = std::mem::replace(&mut world.harness.gas_limit, plain + 50_000);
+    assert!(world.try_send(OTHER, &batch).is_err());
+    world.harness.gas_limit = enough;
+    let funds = world.balance(CONTRACT).0;
+    assert_eq!(world.send(OTHER, &batch), [0, 0], "the sequence numbers are still unused");
+    assert_eq!(evaluation_gas(&world.harness.logs), 0);
+    let paid = funds - world.balance(CONTRACT).0;
+    assert!(paid > 0 && world.balance(OTHER).0 == paid, "{paid}");
+    assert_eq!(world.deliver().len(), 2);
+}
+
+#[test]
+fn caller_that_advances_the_gas_fails_instead_of_skipping() {
+    let mut world = World::new();
+    let thing = world.thing;
+    world.send(OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![OTHER_CONTRACT] });
+    for _ in 0..32 {
+        world.create(world.on_temperature(TriggerKind::Published));
+    }
+    world.harness.gas_limit = 2 * EVALUATION_GAS_MAX;
+    let mut relay = |count| {
+        let messages = vec![world.temperatures(thing, thing, &[(1, 4)]); count];
+        world.try_send(OTHER_CONTRACT, &IThings::publishBatchCall { messages }).is_ok()
+    };
+    assert_eq!([relay(20), relay(100)], [true, false]);
+}

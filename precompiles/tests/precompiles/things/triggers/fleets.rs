@@ -1,0 +1,103 @@
+//! Tests of triggers on a fleet and on its instances.
+use super::*;
+use FiringKind::{Ended, Reconfigured, Resumed, Suspended, Triggered};
+
+/// Delivers the queued calls, and returns the kind and thing of each.
+fn calls(world: &mut World) -> Vec<(FiringKind, B256)> {
+    world.deliver().iter().map(|firing| (firing.kind, firing.thing)).collect()
+}
+
+/// Publishes one batch with a temperature of each thing.
+fn report(world: &mut World, second: u64, values: &[(B256, i64)]) {
+    world
+        .publish(values.iter().map(|(thing, value)| world.temperatures(*thing, *thing, &[(second, *value)])).collect());
+}
+
+#[test]
+fn each_instance_has_its_own_state_including_later_ones() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    world.create(Trigger { thing: fleet, ..world.on_temperature(TriggerKind::Threshold) });
+    let c = world.enroll(fleet, "3");
+    report(&mut world, 1, &[(a, 9), (b, 4), (a, 10), (c, 9), (b, 9), (a, 4), (b, 10), (a, 9)]);
+    assert_eq!(calls(&mut world), [a, c, b, a].map(|thing| (Triggered, thing)));
+}
+
+#[test]
+fn message_reaches_the_triggers_of_its_instance_and_of_the_fleet() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    for thing in [fleet, b] {
+        world.create(Trigger { thing, ..world.on_thing(TriggerKind::Published) });
+    }
+    report(&mut world, 1, &[(a, 4), (b, 4)]);
+    let mut ids = run_scheduled(&mut world.harness);
+    ids.sort_unstable();
+    assert_eq!(ids, [1, 1, 2]);
+}
+
+#[test]
+fn silence_on_a_fleet_monitors_each_instance_from_its_first_reading() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    world.create(Trigger { thing: fleet, duration: 60, ..world.on_thing(TriggerKind::Silence) });
+    assert!(world.is_idle());
+    report(&mut world, 1, &[(a, 4), (b, 4)]);
+    world.harness.start_block(60);
+    report(&mut world, 2, &[(a, 4)]);
+    assert_eq!(calls(&mut world), [(Triggered, b)]);
+}
+
+#[test]
+fn grant_on_an_instance_excludes_it_and_grant_on_the_fleet_suspends() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    let id = world.create(Trigger { thing: fleet, ..world.on_thing(TriggerKind::Published) });
+    world.grant(a, CONTRACT, 0);
+    world.grant(b, OTHER_CONTRACT, 0);
+    report(&mut world, 1, &[(a, 4), (b, 4)]);
+    assert_eq!(calls(&mut world), [(Reconfigured, a), (Triggered, b)]);
+    world.grant(fleet, CONTRACT, 0);
+    report(&mut world, 2, &[(a, 4), (b, 4)]);
+    assert_eq!(calls(&mut world), [(Suspended, fleet)]);
+    world.grant(fleet, CONTRACT, WATCH);
+    world.resume(id);
+    world.send(OWNER, &IThings::retireCall { thing: b });
+    assert_eq!(calls(&mut world), [(Resumed, fleet), (Reconfigured, b)]);
+}
+
+#[test]
+fn trigger_on_an_instance_learns_of_changes_to_the_fleet_before_its_next_reading() {
+    let mut world = World::new();
+    let (fleet, [a, _]) = world.fleet();
+    world.create(Trigger { thing: a, ..world.on_thing(TriggerKind::Published) });
+    world.send(OWNER, &IThings::assignGatewaysCall { thing: fleet, gateways: vec![RELAYER] });
+    report(&mut world, 1, &[(a, 4)]);
+    report(&mut world, 2, &[(a, 4)]);
+    assert_eq!(calls(&mut world), [(Reconfigured, a), (Triggered, a), (Triggered, a)]);
+    world.grant(fleet, CONTRACT, 0);
+    report(&mut world, 3, &[(a, 4)]);
+    assert_eq!(calls(&mut world), [(Suspended, a)]);
+}
+
+#[test]
+fn retiring_a_fleet_ends_the_triggers_on_it_and_on_its_instances() {
+    let mut world = World::new();
+    let (fleet, [a, b]) = world.fleet();
+    for thing in [fleet, a, b] {
+        world.create(Trigger { thing, ..world.on_thing(TriggerKind::Published) });
+    }
+    world.send(OWNER, &IThings::retireCall { thing: fleet });
+    assert_eq!(calls(&mut world), [fleet, b, a].map(|thing| (Ended, thing)));
+    assert!(world.is_idle() && world.balance(CONTRACT).1 == 0);
+}
+
+#[test]
+fn triggers_on_two_things_reject_fleets() {
+    let mut world = World::new();
+    let (fleet, [a, _]) = world.fleet();
+    for kind in [TriggerKind::Colocated, TriggerKind::Encountered] {
+        let trigger = Trigger { thing: a, otherThing: fleet, ..world.on_thing(kind) };
+        world.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &IThings::IsFleet { thing: fleet });
+    }
+}

@@ -1,0 +1,273 @@
+//! Tests of each kind of trigger.
+use super::*;
+use FiringKind::{Cleared, Dropped, Triggered};
+use pervade_contracts::{IThings::Comparison, OFFLINE_MAPPING};
+
+#[test]
+fn time_triggers_fire_on_schedule() {
+    let mut world = World::new();
+    world.create(Trigger { startTime: START + 10, ..world.on_thing(TriggerKind::AtTime) });
+    world.create(Trigger { startTime: START + 5, interval: 10, maxFirings: 3, ..world.on_thing(TriggerKind::Every) });
+    let mut fired = Vec::new();
+    for second in 1..=40 {
+        for firing in world.wait(1) {
+            assert_eq!(firing.timeMs, (START + second) * 1_000);
+            fired.push((second, firing.number));
+        }
+    }
+    assert_eq!(fired, [(5, 1), (10, 1), (15, 2), (25, 3)]);
+    assert!(world.is_idle() && world.balance(CONTRACT).1 == 0, "both deposits are released");
+}
+
+#[test]
+fn every_reports_missed_periods_and_stops_at_its_end_time() {
+    let mut world = World::new();
+    let every = Trigger { startTime: START, endTime: START + 150, interval: 10, ..world.on_thing(TriggerKind::Every) };
+    let id = world.create(every);
+    let mut calls = |seconds| -> Vec<_> {
+        world.wait(seconds).iter().map(|call| (call.kind, call.timeMs / 1_000 - START, call.dropped)).collect()
+    };
+    assert_eq!(calls(0), [(Triggered, 0, 0)]);
+    assert_eq!(calls(95), [(Triggered, 10, 0)]);
+    assert_eq!(calls(4), []);
+    assert_eq!(calls(1), [(Triggered, 100, 8)]);
+    assert_eq!(calls(100), [(Triggered, 110, 0)]);
+    assert_eq!(calls(0), [(Dropped, 200, 3)], "the periods at 120, 130 and 140 seconds");
+    assert!(world.is_idle() && world.status(id) == TriggerStatus::Ended);
+}
+
+#[test]
+fn threshold_compares_exactly_across_exponents() {
+    // The limit is 30, and the trigger is armed again at 28.
+    for (threshold, hysteresis, exponent) in [(30, 2, 0), (3_000, 200, -2), (3_000_000, 200_000, -5)] {
+        let mut world = World::new();
+        let (threshold, hysteresis) = (int(threshold), U256::from(hysteresis));
+        world.create(Trigger { threshold, hysteresis, exponent, ..world.on_temperature(TriggerKind::Threshold) });
+        world.report(&[(1, 30), (2, 31), (3, 40), (4, 29), (5, 32), (6, 28), (7, 33)]);
+        assert_eq!(degrees(&world.deliver()), [31, 33], "exponent {exponent}");
+    }
+}
+
+#[test]
+fn threshold_supports_every_comparison() {
+    for (comparison, fired) in [
+        (Comparison::Less, vec![7, 6]),
+        (Comparison::LessOrEqual, vec![7, 8]),
+        (Comparison::Equal, vec![8, 8]),
+        (Comparison::NotEqual, vec![7, 9, 6]),
+        (Comparison::GreaterOrEqual, vec![8]),
+        (Comparison::Greater, vec![9]),
+    ] {
+        let mut world = World::new();
+        world.create(Trigger { comparison, hysteresis: U256::ZERO, ..world.on_temperature(TriggerKind::Threshold) });
+        world.report(&[(1, 7), (2, 8), (3, 9), (4, 8), (5, 6)]);
+        assert_eq!(degrees(&world.deliver()), fired, "{comparison:?}");
+    }
+}
+
+#[test]
+fn backlog_fires_once_per_excursion_in_either_order() {
+    let oldest_first = [(1, 4), (2, 12), (3, 13), (4, 4), (5, 15), (6, 4)];
+    let mut newest_first = oldest_first;
+    newest_first.reverse();
+    for (backlog, fired) in [(oldest_first, [12, 15]), (newest_first, [15, 13])] {
+        let mut world = World::new();
+        world.create(world.on_temperature(TriggerKind::Threshold));
+        world.report(&[(10, 4)]);
+        world.report(&backlog);
+        let firings = world.deliver();
+        assert!(degrees(&firings) == fired && firings.iter().all(|firing| firing.late), "{firings:?}");
+        // The late state ends one backlog beyond the limit, and is armed again for the next.
+        world.report(&[(7, 20), (20, 4), (15, 21)]);
+        assert_eq!(degrees(&world.deliver()), [20, 21]);
+    }
+}
+
+#[test]
+fn filters_select_readings() {
+    let mut world = World::new();
+    let (thing, other) = (world.thing, B256::repeat_byte(7));
+    let all = world.on_temperature(TriggerKind::Published);
+    for trigger in [
+        Trigger { subject: other, ..all.clone() },
+        Trigger { startTime: EPOCH + 2, endTime: EPOCH + 3, ..all.clone() },
+        Trigger { mappingId: world.mapping, maxFirings: 1, ..all.clone() },
+        Trigger { mappingId: other, ..all.clone() },
+        Trigger { model: other, ..all.clone() },
+        Trigger { minTrustLevel: TrustLevel::Quorum, ..all.clone() },
+        Trigger { kind: TriggerKind::Threshold, property: keccak256(POSITION), ..all },
+        world.on_thing(TriggerKind::Published),
+    ] {
+        world.create(trigger);
+    }
+    world.report(&[(1, 1), (2, 2), (3, 3)]);
+    world.publish(vec![world.temperatures(thing, other, &[(4, 4)])]);
+    let mut fired = events::<IThings::Triggered>(&world.harness.run_scheduled_calls());
+    fired.sort_by_key(|event| event.triggerId);
+    let fired: Vec<_> = fired.iter().map(|event| (event.triggerId.to::<u8>(), event.firing.value.as_i64())).collect();
+    assert_eq!(fired, [(1, 400), (2, 200), (3, 100), (8, 0), (8, 0)]);
+    assert_eq!(world.move_to(thing, 5, 63.4, 10.4).len(), 1, "a position is not a number");
+}
+
+#[test]
+fn sustained_counts_distinct_readings_without_gaps() {
+    let mut world = World::new();
+    world.create(Trigger { minReadings: 3, interval: 10, ..world.on_temperature(TriggerKind::Sustained) });
+    world.report(&[(1, 9), (2, 9), (3, 8), (4, 9), (5, 9), (5, 9), (16, 9), (26, 9)]);
+    assert_eq!(world.deliver(), [], "an interruption, a duplicate and a gap");
+    world.report(&[(27, 10), (28, 11), (29, 11), (30, 11), (31, 7), (32, 9), (33, 9), (34, 12)]);
+    assert_eq!(degrees(&world.deliver()), [10, 12]);
+}
+
+#[test]
+fn sustained_fires_when_a_run_lasts_for_its_duration() {
+    let mut world = World::new();
+    world.create(Trigger { duration: 60, ..world.on_temperature(TriggerKind::Sustained) });
+    world.report(&[(100, 9), (159, 10), (160, 11), (200, 4), (90, 12), (31, 13), (30, 14)]);
+    assert_eq!(degrees(&world.deliver()), [11, 14]);
+}
+
+#[test]
+fn exposure_is_independent_of_order_and_duplicates() {
+    let readings = [(0, 9), (9, 4), (10, 4), (1_275, 9), (1_280, 9), (1_289, 9), (2_999, 9), (3_000, 9)];
+    for order in [[0, 1, 2, 3, 4, 5, 6, 7, 7, 7], [7, 6, 5, 4, 4, 3, 2, 1, 0, 0]] {
+        let mut world = World::new();
+        let period = Trigger {
+            startTime: EPOCH,
+            endTime: EPOCH + 3_000,
+            interval: 10,
+            ..world.on_temperature(TriggerKind::Exposure)
+        };
+        let id = world.create(Trigger { duration: 25, ..period });
+        world.report(&order.map(|index| readings[index]));
+        let firings = world.deliver();
+        assert_eq!(firings.iter().map(|firing| (firing.value, firing.exponent)).collect::<Vec<_>>(), [(int(30), 0)]);
+        world.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+        let thing = world.thing;
+        let mut exposure = |from, to| {
+            let call = IThings::exposureOfCall { triggerId: id, thing, subject: thing, fromTime: from, toTime: to };
+            let found = world.send(OTHER, &call);
+            [found.exposedSeconds, found.coveredSeconds, found.totalSeconds]
+        };
+        assert_eq!(exposure(0, u64::MAX), [40, 50, 3_000]);
+        // Slot 128 is the first one in the second word.
+        assert_eq!(exposure(EPOCH + 10, EPOCH + 1_280), [10, 20, 1_270]);
+        assert_eq!(exposure(EPOCH + 1_279, EPOCH + 1_281), [20, 20, 20]);
+        assert_eq!(exposure(EPOCH + 5, EPOCH + 5), [0, 0, 0]);
+        assert_eq!(exposure(EPOCH + 3_000, u64::MAX), [0, 0, 0]);
+    }
+}
+
+#[test]
+fn silence_calls_nothing_while_readings_arrive_and_reports_recovery() {
+    let mut world = World::new();
+    world.create(Trigger { duration: 60, ..world.on_thing(TriggerKind::Silence) });
+    for minute in 1..=5 {
+        world.harness.start_block(60);
+        world.report(&[(minute, 4)]);
+        assert_eq!(world.harness.run_scheduled_calls(), [], "a reading in the block of the deadline is in time");
+    }
+    assert_eq!(world.wait(59), []);
+    world.publish(vec![IThings::Message { mappingId: OFFLINE_MAPPING, ..world.message(world.thing, String::new()) }]);
+    let silent = world.wait(100);
+    assert_eq!((kinds(&silent), silent[0].timeMs), (vec![Triggered], (START + 360) * 1_000));
+    assert!(world.is_idle());
+    world.report(&[(6, 4)]);
+    assert_eq!(kinds(&world.deliver()), [Cleared]);
+    assert_eq!(world.wait(60)[0].number, 3);
+}
+
+#[test]
+fn silence_detects_a_thing_that_never_reports_and_then_follows_its_subjects() {
+    for reports_in_time in [false, true] {
+        let mut world = World::new();
+        let (thing, probe) = (world.thing, B256::repeat_byte(7));
+        world.create(Trigger { duration: 60, endTime: START + 200, ..world.on_temperature(TriggerKind::Silence) });
+        let mut calls = world.wait(if reports_in_time { 59 } else { 60 });
+        for _ in 0..2 {
+            world.publish(vec![world.temperatures(thing, probe, &[(1, 4)])]);
+            calls.extend(world.wait(100));
+        }
+        let calls: Vec<_> = calls.iter().map(|call| (call.kind, call.subject)).collect();
+        let expected = [(Triggered, thing), (Cleared, thing), (Triggered, probe), (Cleared, probe)];
+        assert_eq!(calls, expected[if reports_in_time { 2 } else { 0 }..], "the second deadline is after endTime");
+        assert!(world.is_idle());
+    }
+}
+
+/// The degrees of latitude per meter at 63.4 degrees north.
+const METER: f64 = 1.0 / 111_470.0;
+
+#[test]
+fn circular_geofence_has_hysteresis() {
+    let mut world = World::new();
+    let (area, hysteresis) = (vec![position(63.4, 10.4)], U256::from(20));
+    world.create(Trigger { area, radiusMeters: 50, hysteresis, ..world.on_thing(TriggerKind::Geofence) });
+    let steps = [(51.0, None), (49.0, Some(Triggered)), (69.0, None), (0.0, None), (71.0, Some(Cleared)), (60.0, None)];
+    for (second, (meters, fired)) in (0..).zip(steps) {
+        let firings = world.move_to(world.thing, second, 63.4 + meters * METER, 10.4);
+        assert_eq!(kinds(&firings), Vec::from_iter(fired), "{meters} m");
+    }
+}
+
+#[test]
+fn polygon_may_be_concave_and_cross_the_date_line() {
+    let mut world = World::new();
+    // A square on the equator with a notch from the north, down to its center.
+    let vertices = [(-1.0, 179.0), (-1.0, -179.0), (1.0, -179.0), (0.0, 180.0), (1.0, 179.0)];
+    let area = vertices.map(|(latitude, longitude)| position(latitude, longitude)).to_vec();
+    world.create(Trigger { area, hysteresis: U256::from(1_000), ..world.on_thing(TriggerKind::Geofence) });
+    // At the equator, 0.009 degrees of longitude are 1,002 m.
+    for (second, (latitude, longitude, fired)) in (0..).zip([
+        (-0.5, 0.0, None),
+        (0.5, 180.0, None),
+        (0.0, 178.0, None),
+        (-0.5, -180.0, Some(Triggered)),
+        (0.0, -178.9911, None),
+        (0.0, -178.991, Some(Cleared)),
+        (0.5, 179.5, Some(Triggered)),
+        (-1.006, 178.994, None),
+        (-1.007, 178.993, Some(Cleared)),
+        (0.0, -179.5, Some(Triggered)),
+    ]) {
+        let firings = world.move_to(world.thing, second, latitude, longitude);
+        assert_eq!(kinds(&firings), Vec::from_iter(fired), "{latitude}, {longitude}");
+        assert!(firings.iter().all(|firing| firing.value == position(latitude, longitude)));
+    }
+}
+
+#[test]
+fn colocation_fires_once_until_the_things_separate() {
+    let mut world = World::new();
+    let (container, retailer) = (world.thing, world.second_thing());
+    let near =
+        Trigger { otherThing: retailer, radiusMeters: 50, interval: 60, ..world.on_thing(TriggerKind::Colocated) };
+    world.create(Trigger { hysteresis: U256::from(20), ..near });
+    let mut at = |thing, second, meters: f64| world.move_to(thing, second, -63.4 + meters * METER, -10.4);
+    assert_eq!(at(retailer, 0, 0.0), []);
+    assert_eq!(at(container, 61, 10.0), [], "the retailer's position is too old");
+    let fired = at(retailer, 61, 0.0);
+    assert_eq!((fired[0].thing, fired[0].subject), (retailer, container));
+    for (second, meters) in [(62, 55.0), (63, 45.0), (64, 71.0), (63, 0.0), (65, 51.0)] {
+        assert_eq!(at(container, second, meters), [], "{meters} m");
+    }
+    assert_eq!(at(container, 121, 49.0).len(), 1);
+}
+
+#[test]
+fn encounter_needs_a_new_report_from_each_thing() {
+    let mut world = World::new();
+    let (a, b) = (world.thing, world.second_thing());
+    world.create(Trigger { otherThing: b, interval: 30, ..world.on_thing(TriggerKind::Encountered) });
+    let mut meet = |source, other, second| {
+        world.publish(vec![world.temperatures(source, other, &[(second, 1)])]);
+        world.deliver().first().map(|firing| firing.timeMs)
+    };
+    assert_eq!(meet(a, b, 100), None);
+    assert_eq!(meet(b, b, 100), None, "the subject is not the other thing");
+    assert_eq!(meet(b, a, 69), None, "31 seconds apart");
+    assert_eq!(meet(b, a, 70), Some(ms(100)));
+    assert_eq!(meet(b, a, 71), None, "the other report has been used");
+    assert_eq!(meet(a, b, 100), None, "a repeated report is not a new one");
+    assert_eq!(meet(a, b, 101), Some(ms(101)), "each thing is compared with its own clock");
+}

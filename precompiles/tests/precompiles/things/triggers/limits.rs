@@ -1,0 +1,140 @@
+//! Tests of the validation of triggers, and of each limit at its edge.
+use super::*;
+use TriggerKind::{
+    AtTime, Colocated, Encountered, Every, Exposure, Geofence, Published, Silence, Sustained, Threshold,
+};
+use pervade_chainspec::params::{
+    CALLBACK_GAS_MAX, EXPOSURE_SLOTS_MAX, PENDING_FIRINGS_DEFAULT, PENDING_FIRINGS_MAX, POLYGON_VERTICES_MAX,
+    RADIUS_METERS_MAX, SUSTAINED_READINGS_MAX, TRIGGER_SECONDS_MAX,
+};
+use pervade_contracts::{
+    IPrecompile::{self, Limit},
+    IThings::{TriggerFault, createTriggerCall},
+};
+
+#[test]
+fn each_limit_is_accepted_and_one_more_is_rejected() {
+    let mut world = World::new();
+    let area = vec![position(0.0, 0.0)];
+    let base = Trigger { area, radiusMeters: 1, minReadings: 1, interval: 1, ..world.on_temperature(Threshold) };
+    let cases: [(Limit, u64, fn(&mut Trigger, u32)); 7] = [
+        (Limit::CallbackGas, CALLBACK_GAS_MAX.into(), |t, n| t.actionGas = n),
+        (Limit::PendingFirings, PENDING_FIRINGS_MAX.into(), |t, n| t.maxPending = n),
+        (Limit::MinReadings, SUSTAINED_READINGS_MAX.into(), |t, n| (t.kind, t.minReadings) = (Sustained, n)),
+        (Limit::RadiusMeters, RADIUS_METERS_MAX.into(), |t, n| (t.kind, t.radiusMeters) = (Geofence, n)),
+        (Limit::RadiusMeters, RADIUS_METERS_MAX.into(), |t, n| (t.kind, t.hysteresis) = (Geofence, U256::from(n))),
+        (Limit::ExposureSlots, EXPOSURE_SLOTS_MAX, |t, n| (t.kind, t.endTime) = (Exposure, n.into())),
+        (Limit::PolygonVertices, POLYGON_VERTICES_MAX, |t, n| {
+            (t.kind, t.area) = (Geofence, (0..n).map(|n| position(f64::from(n % 2), n.into())).collect());
+        }),
+    ];
+    for (limit, maximum, set) in cases {
+        let mut trigger = base.clone();
+        set(&mut trigger, maximum as u32);
+        let id = world.create(trigger.clone());
+        assert_eq!(world.send(OTHER, &IThings::triggerOfCall { triggerId: id }).trigger, trigger);
+        set(&mut trigger, maximum as u32 + 1);
+        let exceeded = IPrecompile::LimitExceeded { limit, maximum: U256::from(maximum) };
+        world.assert_reverts(CONTRACT, &createTriggerCall { trigger }, &exceeded);
+    }
+}
+
+#[test]
+fn invalid_configuration_names_its_fault() {
+    let mut world = World::new();
+    let on = |kind| world.on_temperature(kind);
+    let polygon = |east| vec![position(0.0, -90.0), position(1.0, 0.0), position(0.0, east)];
+    let valid = [
+        Trigger { startTime: TRIGGER_SECONDS_MAX, ..on(AtTime) },
+        Trigger { hysteresis: U256::MAX >> 1, ..on(Threshold) },
+        Trigger { area: polygon(89.999_999_9), ..on(Geofence) },
+    ];
+    let invalid = [
+        (TriggerFault::MissingAction, Trigger { actionGas: 0, ..on(Published) }),
+        (TriggerFault::MissingAction, Trigger { action: [0; 4].into(), ..on(Published) }),
+        (TriggerFault::TimeOutOfRange, Trigger { startTime: TRIGGER_SECONDS_MAX + 1, ..on(AtTime) }),
+        (TriggerFault::TimeOutOfRange, Trigger { duration: u64::MAX, ..on(Silence) }),
+        (TriggerFault::MissingInterval, on(Every)),
+        (TriggerFault::MissingInterval, Trigger { endTime: 10, ..on(Exposure) }),
+        (TriggerFault::SameThing, Trigger { otherThing: world.thing, ..on(Colocated) }),
+        (TriggerFault::SameThing, Trigger { otherThing: world.thing, ..on(Encountered) }),
+        (TriggerFault::MissingProperty, world.on_thing(Threshold)),
+        (TriggerFault::HysteresisTooLarge, Trigger { hysteresis: U256::ONE << 255, ..on(Threshold) }),
+        (TriggerFault::MissingDuration, on(Silence)),
+        (TriggerFault::MissingDuration, on(Sustained)),
+        (TriggerFault::InvalidPeriod, Trigger { startTime: 5, endTime: 5, ..on(Published) }),
+        (TriggerFault::InvalidPeriod, Trigger { interval: 2, ..on(Exposure) }),
+        (TriggerFault::InvalidPeriod, Trigger { interval: 2, endTime: 5, ..on(Exposure) }),
+        (TriggerFault::InvalidArea, Trigger { area: vec![position(0.0, 0.0)], ..on(Geofence) }),
+        (TriggerFault::InvalidArea, Trigger { area: vec![position(90.1, 0.0)], radiusMeters: 1, ..on(Geofence) }),
+        (TriggerFault::InvalidArea, Trigger { area: polygon(1.0)[..2].to_vec(), ..on(Geofence) }),
+        (TriggerFault::InvalidArea, Trigger { area: polygon(90.0), ..on(Geofence) }),
+        (TriggerFault::FeeCapTooLow, Trigger { maxFeePerGas: (BASE_FEE - 1).into(), ..on(Published) }),
+    ];
+    for (fault, trigger) in invalid {
+        world.assert_reverts(CONTRACT, &createTriggerCall { trigger }, &IThings::InvalidTrigger { fault });
+    }
+    for trigger in valid {
+        world.create(trigger);
+    }
+    let (id, thing) = (U256::ONE, world.thing);
+    let query = IThings::exposureOfCall { triggerId: id, thing, subject: thing, fromTime: 0, toTime: 1 };
+    world.assert_reverts(OTHER, &query, &IThings::NotExposure { triggerId: id });
+}
+
+#[test]
+fn creation_needs_a_contract_with_a_grant_and_the_deposit() {
+    let mut world = World::new();
+    let create = createTriggerCall { trigger: world.on_thing(Published) };
+    let deposit = world.send(OTHER, &IThings::triggerDepositCall { trigger: create.trigger.clone() });
+    assert_eq!(deposit, U256::from(2 * CALL_WEI));
+    world.assert_reverts(OWNER, &create, &IThings::CallerIsNotContract {});
+    world.grant(world.thing, OTHER_CONTRACT, 0b111);
+    world.assert_reverts(OTHER_CONTRACT, &create, &IPrecompile::NotAuthorized { caller: OTHER_CONTRACT });
+    world.leave_funds(2 * CALL_WEI - 1);
+    world.assert_reverts(CONTRACT, &create, &IThings::Underfunded { needed: deposit });
+    pay(&mut world.harness, CONTRACT, U256::ONE, &create).unwrap();
+    assert_eq!(world.balance(CONTRACT), (0, 2 * CALL_WEI));
+}
+
+#[test]
+fn accounts_share_the_places_on_a_thing_and_suspended_triggers_keep_theirs() {
+    let code = pervade_evm_ext::test_utils::forwarder(THINGS_ADDRESS, 0xf1);
+    let contracts: Vec<_> = (0xc1..=0xc8).map(|byte| (Address::repeat_byte(byte), &code[..])).collect();
+    let chain = pervade_chainspec::PervadeConfig::new(Vec::new(), 200_000_000);
+    let mut world = World::on(Harness::with_code(chain, &[OWNER, OTHER, RELAYER], &contracts));
+    let create = createTriggerCall { trigger: world.on_thing(Published) };
+    let fill = |world: &mut World, contract| {
+        world.grant(world.thing, contract, WATCH);
+        (0..).take_while(|_| world.harness.send(OWNER, contract, U256::from(1u64 << 40), &create).is_ok()).count()
+    };
+    assert_eq!(fill(&mut world, CONTRACT), 32);
+    let [own, taken, maximum] = [32, 32, 64].map(U256::from);
+    let limit = Limit::ThingTriggers;
+    world.assert_reverts(CONTRACT, &create, &IPrecompile::ShareExceeded { limit, own, taken, maximum });
+    world.grant(world.thing, CONTRACT, 0);
+    let shares: Vec<_> = contracts[1..].iter().map(|(contract, _)| fill(&mut world, *contract)).collect();
+    assert_eq!(shares, [16, 8, 4, 2, 1, 1, 0]);
+    world.assert_reverts(OTHER_CONTRACT, &create, &IPrecompile::LimitExceeded { limit, maximum });
+    world.grant(world.thing, CONTRACT, WATCH);
+    world.resume(U256::ONE);
+    world.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: U256::from(3) });
+    assert_eq!(fill(&mut world, contracts[7].0), 1);
+    world.deliver();
+    world.report(&[]);
+    assert_eq!(world.deliver().len(), 34);
+}
+
+#[test]
+fn default_queue_holds_1024_firings() {
+    let mut world = World::new();
+    let id = world.create(world.on_thing(Published));
+    for count in [256, 256, 256, 256, 1] {
+        world.publish(vec![
+            IThings::Message { mappingId: B256::ZERO, ..world.message(world.thing, String::new()) };
+            count
+        ]);
+    }
+    let found = world.send(OTHER, &IThings::triggerOfCall { triggerId: id });
+    assert_eq!((found.firings, found.pending_), (1_024, PENDING_FIRINGS_DEFAULT));
+}

@@ -1,0 +1,103 @@
+//! API keys and their roles, which determine the methods that a client may call.
+use std::{fmt, str::FromStr};
+
+/// A group of methods. Every method belongs to exactly one, and no role includes another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Reads the chain and the transaction pool, simulates calls and subscribes.
+    Read,
+    /// Submits transactions and gateway responses, and signs with the accounts of a development node.
+    Send,
+    /// Re-executes blocks and dumps raw data.
+    Debug,
+}
+
+impl Role {
+    const ALL: [Self; 3] = [Self::Read, Self::Send, Self::Debug];
+
+    /// Returns the role that a method requires.
+    pub(crate) fn of_method(method: &str) -> Self {
+        match method.split_once('_') {
+            Some(("debug" | "trace" | "ots" | "erigon" | "testing", _)) => Self::Debug,
+            Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,
+            _ => Self::Read,
+        }
+    }
+
+    /// Returns the role's name in the API key file.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Send => "send",
+            Self::Debug => "debug",
+        }
+    }
+
+    const fn bit(self) -> u8 {
+        1 << self as u8
+    }
+}
+
+/// A set of roles, written as a list such as `read,send`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Roles(u8);
+
+impl Roles {
+    /// The set of all roles.
+    pub const ALL: Self = Self(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
+
+    pub(crate) const fn contains(self, role: Role) -> bool {
+        self.0 & role.bit() != 0
+    }
+}
+
+impl FromStr for Roles {
+    type Err = &'static str;
+
+    /// Parses a list of roles. The error does not quote the input, which may be a misplaced key.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.split(',').try_fold(Self(0), |roles, name| {
+            let role = Role::ALL.into_iter().find(|role| role.name() == name.trim());
+            let role = role.ok_or("list one or more of the roles read, send and debug after the key: KEY read,send")?;
+            Ok(Self(roles.0 | role.bit()))
+        })
+    }
+}
+
+/// An API key and its roles. Its `Debug` output omits the secret.
+#[derive(Clone)]
+pub struct ApiKey {
+    /// The string that a client presents.
+    pub secret: String,
+    /// The roles of that client.
+    pub roles: Roles,
+}
+
+impl fmt::Debug for ApiKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ApiKey").field("roles", &self.roles).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn send_role_covers_every_method_that_submits_or_signs() {
+        let module = crate::methods::module().unwrap();
+        let names = module.methods().iter().map(|method| method.name);
+        let mut sending: Vec<_> = names.filter(|name| Role::of_method(name) == Role::Send).collect();
+        sending.sort_unstable();
+        let expected = [
+            "eth_sendRawTransaction",
+            "eth_sendRawTransactionSync",
+            "eth_sendTransaction",
+            "eth_sign",
+            "eth_signTransaction",
+            "personal_sign",
+            "pervade_submitResponse",
+        ];
+        assert_eq!(sending, expected);
+    }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Alarm} from "pervade/examples/Alarm.sol";
+import {PervadeTest} from "pervade/test/PervadeTest.sol";
+
+contract AlarmTest is PervadeTest {
+    Alarm private alarm;
+
+    function setUp() external {
+        _installPervade();
+        alarm = new Alarm();
+        alarm.arm{value: 1 ether}("cellar", "climate", "urn:temperature", 8);
+    }
+
+    function test_ABurstRaisesOneAlarmPerExcursion() external {
+        int8[9] memory burst = [int8(4), 12, 3, 15, 2, 20, 21, 5, 30];
+        for (uint256 i = 0; i < burst.length; i++) things.receiveNumber("cellar", "climate", keccak256("urn:temperature"), burst[i], 0);
+        require(alarm.alarms() == 0, "delivered before the end of the block");
+        things.endBlock();
+        require(alarm.alarms() == 4 && alarm.number() == 30, "alarms");
+    }
+
+    function test_NoticesAreNotAlarms() external {
+        things.reconfigure("cellar");
+        things.deleteTrigger(alarm.trigger());
+        things.endBlock();
+        require(alarm.alarms() == 0, "alarms");
+        uint256 before = address(this).balance;
+        alarm.disarm();
+        require(address(this).balance - before == 1 ether, "the unused funds and the deposit");
+    }
+
+    receive() external payable {}
+}
