@@ -3,12 +3,13 @@ pragma solidity ^0.8.24;
 
 import {IContractDatabase} from "../IContractDatabase.sol";
 import {IPrecompile} from "../IPrecompile.sol";
+import {MockStorage} from "./MockStorage.sol";
 
 /// @title A mock of the Contract Database precompile
 /// @notice PervadeTest installs it at the precompile's address. It returns, reverts and logs like the precompile, which
 /// a differential test with random programs verifies. Gas costs and series cursors differ. The functions for slots,
 /// providers, proofs and fetching revert with NotMocked.
-contract MockDatabase {
+contract MockDatabase is MockStorage {
     uint256 private constant PAGE_ENTRIES_MAX = 256;
     uint256 private constant VALUE_BYTES_MAX = 24 * 1024;
     uint64 private constant TIME_MAX = (1 << 48) - 1;

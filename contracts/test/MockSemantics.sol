@@ -3,11 +3,12 @@ pragma solidity ^0.8.24;
 
 import {IPrecompile} from "../IPrecompile.sol";
 import {ISemantics} from "../ISemantics.sol";
+import {MockStorage} from "./MockStorage.sol";
 
 /// @title A mock of the Semantics precompile that returns the observations set by the test
 /// @notice PervadeTest installs it at the precompile's address. Functions that it does not implement revert with
 /// NotMocked.
-contract MockSemantics {
+contract MockSemantics is MockStorage {
     mapping(bytes32 => ISemantics.Observation) private _latest;
     mapping(bytes32 => ISemantics.Observation[]) private _normalized;
     mapping(bytes32 => uint8) private _levelsBelowDevice;

@@ -2,9 +2,10 @@
 pragma solidity ^0.8.24;
 
 import {IThings} from "../IThings.sol";
+import {MockStorage} from "./MockStorage.sol";
 
 /// @title The part of the Things mock that queues and delivers firings and notices
-abstract contract MockTriggerQueues {
+abstract contract MockTriggerQueues is MockStorage {
     uint32 private constant PENDING_DEFAULT = 1024;
     uint256 private constant FAILURE_BYTES_MAX = 256;
 

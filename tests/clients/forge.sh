@@ -37,8 +37,8 @@ step 'deploys and uses a token with forge script --broadcast' script
 # Foundry uses its own EVM, even on a fork, so mocks replace the precompiles.
 tests() {
   forge test --use ../solc.mjs
-  # On a fork, forge fetches every storage slot of a mock from the node. That is too slow for the long cold-chain histories.
-  forge test --use ../solc.mjs --fork-url "$url" --no-match-contract ColdChainTest
+  # Earlier clients have left things and triggers in the node's state, which the mocks must not see.
+  forge test --use ../solc.mjs --fork-url "$url"
 }
 step 'tests a contract that reads a thing, with and without a fork' tests
 
